@@ -1,4 +1,4 @@
-# "make lint" applies these rules with the version of golangci-lint in tools/go.mod.
+# "make lint" applies these rules with the version of golangci-lint in tools/golangci/go.mod.
 # Each exception has a comment with its reason.
 version: "2"
 
@@ -86,13 +86,13 @@ linters:
         linters: [errcheck]
       # Tests keep the deprecated names of the library working. Benchmarks and chaos tests use them too, so that they do
       # the same work as in earlier releases.
-      - path: (_test\.go$|^tasks/taskstest/conform/|^bench/|^chaos/)
+      - path: (_test\.go$|^internal/testutil/conform/|^cmd/farm/internal/bench/|^tools/(steps|peers)/|^chaos/)
         text: SA1019.* is deprecated. (Use|Pass the results of) \[
       # The codec's tests have fields that only reflection looks at.
-      - path: namespace/value/.*_test\.go
+      - path: internal/value/.*_test\.go
         linters: [unused]
       # These tests use invalid tags on purpose, to compare farm with encoding/json.
-      - path: namespace/value/internal/valuejson/marshal_test\.go
+      - path: internal/value/internal/valuejson/marshal_test\.go
         text: SA5008
       # A deferred Close is for readers and for error paths. Code that could lose
       # data also calls Close on the successful path, and checks the error.

@@ -1,6 +1,6 @@
 # "make help" lists the targets. It prints the comments that begin with two number signs.
 # The targets need Go, git, make, and a C compiler for the race detector. The go command fetches
-# everything else, in the versions that go.mod, tools/go.mod and tools/dist/go.mod name.
+# everything else, in the versions that go.mod, tools/golangci/go.mod and tools/dist/go.mod name.
 
 GO ?= go
 # Further flags of "go test", such as "-v -run Slurm".
@@ -18,27 +18,27 @@ VERSION    ?=
 MAINTAINER ?=
 # New module path for "make module-path".
 MODULE ?=
-# Path of golangci-lint. Without it, the go command builds the version in tools/go.mod.
-GOLANGCI_LINT ?= $(shell $(GO) tool -modfile=tools/go.mod -n golangci-lint)
+# Path of golangci-lint. Without it, the go command builds the version in tools/golangci/go.mod.
+GOLANGCI_LINT ?= $(shell $(GO) tool -modfile=tools/golangci/go.mod -n golangci-lint)
 # Modules that "make lint" checks.
-LINTED ?= . tools/dist examples/sweep bench/peers
+LINTED ?= . tools/dist examples/sweep tools/peers
 
 # The packages of "make test". Most tests take longer to build than to run, so the list is short.
 # Slow packages come first, so that none runs alone at the end.
-CORE := scheduler worker replica namespace/live replica/consensus chaos fsm examples chaos/features chaos/sim tasks \
-  namespace/value/internal/codec engine/vm engine/yaegi engine/cell namespace scheduler/internal/placement
+CORE := scheduler internal/worker replica internal/namespace/live replica/internal/consensus chaos fsm examples chaos/features replica/internal/sim tasks \
+  internal/value/internal/codec internal/engine/vm internal/engine/yaegi internal/engine/cell internal/namespace scheduler/internal/placement
 
 # The race detector is slow, so it checks only the packages in these folders that start goroutines.
 # In the gate that is the way of a task through client, node and worker, with a few tests of whole nodes.
-RACED   := fsm replica/consensus replica/internal worker/*.go tasks/*.go tasks/internal internal/run/agent internal/leaderstream
+RACED   := fsm/*.go $(filter-out %/sim %/leases %/monitor,$(wildcard replica/internal/*)) internal/worker/*.go tasks/*.go tasks/internal internal/agent
 NODES   := AnyNodeTakesAnyCall|CallsOutliveTheLeader|ConcurrentIncrements|DamagedChunksAreFetched|FilesOutliveTheLeader|LostWorkerReturns|NewNodeJoins|RestartedNodeCatchesUp|Transactions|WatchFollowsTheLeader
-RACED_NIGHTLY := fsm replica worker tasks $(filter-out %/tables,$(wildcard internal/*)) cmd/farm/internal/front/remote cmd/farm/internal/lineedit
+RACED_NIGHTLY := fsm replica tasks $(filter-out %/tables %/engine %/namespace %/value,$(wildcard internal/*)) cmd/farm/internal/remote cmd/farm/internal/cli/lineedit
 STARTS  := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
-RACE     = $(filter-out %/gobuild,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(RACED))))))
+RACE     = $(filter-out %/gobuild %/sim,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(RACED))))))
 
 # The race detector compiles everything again. Without inlining, that takes a third less time.
 # The standard library and the vm keep it, because tests spend their time there.
-QUICK := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./engine/vm/...=-dwarf=false
+QUICK := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./internal/engine/vm/...=-dwarf=false
 # The compiler and the linker need less time if they seldom collect garbage. The build cache ignores this flag.
 LAZY := -toolexec='env GOGC=off GOMEMLIMIT=1500MiB'
 # The farms of tests announce their tokens in FARM_CONFIG_DIR, and must not find the logins of the user.
@@ -65,10 +65,10 @@ packages: ## build packages, archives and images into dist: PLATFORMS=host VERSI
 	rm -rf dist
 	$(GO) -C tools/dist run ./packages -platforms "$(PLATFORMS)" -version "$(VERSION)" -maintainer "$(MAINTAINER)"
 
-# The descriptor in api/farm.pb.go contains the module path and its length.
+# The descriptor in internal/api/farm.pb.go contains the module path and its length.
 module-path: ## rename the Go module: MODULE=example.com/team/farm
 	$(GO) -C tools/dist run ./modulepath ../.. "$(MODULE)"
-	$(GO) generate ./api ./internal/run/program/runtimesrc
+	$(GO) generate ./internal/api ./internal/program/runtimesrc
 
 clean: ## remove bin, dist and cached test results, but not the data in .farm
 	rm -rf bin dist
@@ -89,32 +89,32 @@ nightly: ## run the rest for some hours, with a new seed; SEED=N repeats it
 	    TAGS='-tags slow' ALL='-p 1 -timeout 4h' RACED='$(RACED_NIGHTLY)'
 
 lint: ## check farm's own rules and the types for macOS and Windows, and run golangci-lint with vet and gofmt
-	$(GO) run ./internal/dev/lint
-	$(GO) vet ./api
-	GOOS=darwin GOARCH=arm64 $(GO) list -deps -json ./cmd/farm ./tasks/... | $(GO) run ./internal/dev/typecheck
-	GOOS=windows GOARCH=amd64 $(GO) list -deps -json ./tasks/... | $(GO) run ./internal/dev/typecheck
+	$(GO) run ./tools/lint
+	$(GO) vet ./internal/api
+	GOOS=darwin GOARCH=arm64 $(GO) list -deps -json ./cmd/farm ./tasks/... | $(GO) run ./tools/typecheck
+	GOOS=windows GOARCH=amd64 $(GO) list -deps -json ./tasks/... | $(GO) run ./tools/typecheck
 	lint="$(GOLANGCI_LINT)" && for module in $(LINTED); do (cd $$module && GOGC=400 GOMEMLIMIT=6GiB "$$lint" run) || exit; done
 
 sim: ## simulate farms in one process, with tasks, objects, steps and pipelines, each for SECONDS=60 SEED=1
 	@mkdir -p bin
-	$(GO) build -o bin/simulate ./chaos/sim/simulate
+	$(GO) build -o bin/simulate ./replica/internal/sim/simulate
 	bin/simulate -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 	bin/simulate -objects -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 	bin/simulate -steps -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 	bin/simulate -pipelines -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 
 bench-peers: build ## compare farm with NATS, Python, ipyparallel, GNU parallel, Ray and Restate: PEERS="-only map" ROUNDS=3
-	$(GO) -C bench/peers run . -farm "$(CURDIR)/bin/farm" -rounds $(ROUNDS) $(PEERS)
+	$(GO) -C tools/peers run . -farm "$(CURDIR)/bin/farm" -rounds $(ROUNDS) $(PEERS)
 
 bench-all: build ## measure the figures of docs/performance.md, in 20 to 40 minutes; needs root, and the tools of bench-peers
 	for run in 1 2 3; do bin/farm bench --runs 1 --in-flight 1 --in-flight 256 || exit; done
 	for run in 1 2 3; do bin/farm bench --runs 1 --only workers --workers 1000 || exit; done
 	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,rounds,objects,reads,tasks,map,commands,small,files $(PEERS)"
-	$(GO) test ./bench -run XXX -count 3 -bench Shapes/./method -benchtime 7x
-	$(GO) test ./bench -run XXX -count 3 -bench Writes -benchtime 7x
-	$(GO) test ./bench -run XXX -count 3 -bench Submit -benchtime 9x
-	$(GO) test ./bench -run XXX -count 3 -bench 'ContextResume|Customers' -benchtime 1x -v
-	$(GO) test ./engine/bench -run XXX -count 3 -bench Engines -benchtime 1x
+	$(GO) test ./cmd/farm/internal/bench -run XXX -count 3 -bench Shapes/./method -benchtime 7x
+	$(GO) test ./cmd/farm/internal/bench -run XXX -count 3 -bench Writes -benchtime 7x
+	$(GO) test ./cmd/farm/internal/bench -run XXX -count 3 -bench Submit -benchtime 9x
+	$(GO) test ./cmd/farm/internal/bench -run XXX -count 3 -bench 'ContextResume|Customers' -benchtime 1x -v
+	$(GO) test ./internal/engine/bench -run XXX -count 3 -bench Engines -benchtime 1x
 
 # The remaining targets are the parts of test, check and nightly.
 
@@ -135,9 +135,9 @@ check-generate:
 # Two packages at a time run two farms for each processor. With more, starved nodes lose their leader.
 ALL ?= -p 2
 test-all: command
-	CGO_ENABLED=0 $(GO) build $(LAZY) -trimpath ./internal/run/program/host
+	CGO_ENABLED=0 $(GO) build $(LAZY) -trimpath ./internal/program/host
 	$(GOTEST) $(TAGS) $(ALL) ./...
-	$(GOTEST) -tags portable -run '^TestPlain' ./internal/run/sandbox
+	$(GOTEST) -tags portable -run '^TestPlain' ./internal/sandbox
 
 test-race:
 	$(GOTEST) $(TAGS) -race $(QUICK) $(RACE)
@@ -146,12 +146,12 @@ test-race:
 # Go's own test programs run as cells, and the vm runs with checked pointers and with freed memory overwritten.
 # The one wrong result of yaegi is recover2.go, which expects the exact text of a panic.
 test-engines:
-	$(GO) build -o bin/gotest ./namespace/gotest
+	$(GO) build -o bin/gotest ./internal/namespace/gotest
 	bin/gotest -engine vm -sample 10 -wrong 0 -out bin/gotest-vm.json
 	bin/gotest -engine yaegi -sample 10 -wrong 1 -out bin/gotest-yaegi.json
 	bin/gotest -engine programs -sample 10 -wrong 0 -out bin/gotest-programs.json
-	$(GOTEST) -tags slow -gcflags=./engine/vm/...=-d=checkptr ./engine/vm/...
-	export GOGC=1 GODEBUG=clobberfree=1 && $(GOTEST) -tags slow ./engine/vm/...
+	$(GOTEST) -tags slow -gcflags=./internal/engine/vm/...=-d=checkptr ./internal/engine/vm/...
+	export GOGC=1 GODEBUG=clobberfree=1 && $(GOTEST) -tags slow ./internal/engine/vm/...
 
 # The packages of this platform, the unit, the manifests, and farm under another module path.
 test-packages:

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
 )
 
 func init() { host.CheckBuilder() }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/engine/cell"
+	"farm/internal/engine/cell"
 )
 
 // timeImporter has a package time with the two types that package farm mentions.

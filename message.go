@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"time"
 
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
 )
 
 // Message has the address and the options of a message. Its methods return a changed copy, and Send sends it:

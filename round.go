@@ -3,7 +3,7 @@ package farm
 import (
 	"slices"
 
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
 )
 
 // Round returns the number of the round to which the running task belongs, beginning with 1. A message

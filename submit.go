@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"farm/internal/base/text/plainjson"
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
 )
 
 // Task describes a task to submit. With Call alone, it calls a function of this program, with the same shared files

@@ -20,10 +20,10 @@ import (
 	"farm/fsm"
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
+	"farm/internal/worker"
 	"farm/replica"
 	"farm/tasks"
-	"farm/worker"
 )
 
 var answerHandler = tasks.Declare[int, string]("answer", tasks.Task{})

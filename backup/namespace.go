@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
 	"farm/fsm"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/work/caution"
 	"farm/internal/work/kinds"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/replica"
 	"farm/tasks"
 )

@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/remark"
 	"farm/replica"
 	"farm/tasks"

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"testing"
 
-	"farm/internal/dev/tier"
-	"farm/namespace"
+	"farm/internal/namespace"
+	"farm/internal/testutil/tier"
 	"farm/replica"
 	"farm/tasks"
 )

@@ -20,7 +20,7 @@ import (
 	"farm/fsm"
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/bug"
 	"farm/replica"
 	"farm/scheduler"

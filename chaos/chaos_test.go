@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/released"
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
+	"farm/internal/released"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"

@@ -16,7 +16,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/clock"
 	"farm/internal/base/sys/failpoint"
 	"farm/internal/base/sys/platform"

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/run/sandbox"
+	"farm/internal/sandbox"
 	"farm/tasks"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
 	"farm/tasks"
 )

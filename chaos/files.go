@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"

@@ -7,7 +7,7 @@ import (
 	"embed"
 	"fmt"
 
-	"farm/internal/dev/untar"
+	"farm/internal/released/untar"
 )
 
 // fixtures contains the data folders of single nodes, written by the oldest supported

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
-	"farm/namespace"
+	"farm/internal/namespace"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

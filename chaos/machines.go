@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks"
 )
 

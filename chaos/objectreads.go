@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/dev/released"
+	"farm/internal/released"
 	"farm/tasks"
 )
 

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"farm/api"
-	"farm/internal/dev/released"
+	"farm/internal/api"
+	"farm/internal/released"
 )
 
 // build is the version of farm that a node runs.

@@ -6,10 +6,10 @@ import (
 
 	"farm/embedded"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
-	"farm/internal/run/sandbox"
+	"farm/internal/sandbox"
+	"farm/internal/testutil/tier"
+	"farm/internal/worker"
 	"farm/tasks"
-	"farm/worker"
 )
 
 func TestCommandsNeedAllowAndASecuredFarm(t *testing.T) {

@@ -44,10 +44,10 @@ import (
 
 	"farm/internal/base/net/ports"
 	"farm/internal/credential"
-	"farm/internal/resources/offer"
+	"farm/internal/work/resources/offer"
+	"farm/internal/worker"
 	"farm/replica"
 	"farm/tasks"
-	"farm/worker"
 )
 
 // Timeouts of the nodes.

@@ -15,7 +15,7 @@ import (
 
 	"farm/embedded"
 	"farm/internal/base/net/ports"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

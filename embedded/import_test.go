@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/embedded"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

@@ -15,10 +15,10 @@ import (
 	"testing"
 
 	"farm/embedded"
-	"farm/internal/dev/tier"
-	"farm/internal/run/sandbox"
+	"farm/internal/sandbox"
+	"farm/internal/testutil/tier"
+	"farm/internal/worker"
 	"farm/tasks"
-	"farm/worker"
 )
 
 // Each stage of a generated pipeline mixes its numbers into one, in the same way for all kinds of work. An input fails if its

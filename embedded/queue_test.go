@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm/embedded"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/embedded"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports"
-	"farm/internal/dev/compiled"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/compiled"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

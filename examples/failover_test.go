@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"farm/examples/kmeans/model"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

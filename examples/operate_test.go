@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
 	"farm/internal/work/names"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm"
-	"farm/internal/taskopts"
+	"farm/internal/work/taskopts"
 )
 
 type Coupon struct{ Cents int }

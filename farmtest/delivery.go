@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm"
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
 )
 
 // maxAtOnce is the number of deliveries at one moment from which a Farm assumes an endless loop.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm"
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
 )
 
 // Farm has objects in memory, and delivers their messages, replies and timers:

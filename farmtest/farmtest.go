@@ -16,7 +16,7 @@ import (
 	"unsafe"
 
 	"farm"
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
 )
 
 // Effects are what a call has done, apart from changing fields.

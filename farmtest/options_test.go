@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"farm"
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
+	"farm/internal/work/taskopts"
 	"farm/replica/apiconv"
 	"farm/replica/validate"
 )

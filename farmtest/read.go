@@ -15,8 +15,8 @@ import (
 	"strings"
 
 	"farm"
-	"farm/internal/program/schema"
-	"farm/internal/run/program/host"
+	"farm/internal/program/host"
+	"farm/internal/value/schema"
 )
 
 // ErrNotFound is the error of [Farm.Read] for a missing object.

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/run/overlay"
+	"farm/fsm/overlay"
 	"farm/scheduler"
 )
 

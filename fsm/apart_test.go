@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"farm/fsm/overlay"
 	"farm/internal/chunk"
-	"farm/internal/run/overlay"
 )
 
 func emptyStore(t *testing.T) *store {

@@ -11,7 +11,7 @@ import (
 	"math"
 	"sync"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The format of a backup, before compression and encryption:

@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
+	"farm/fsm/overlay"
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/run/overlay"
-	"farm/internal/wire"
 	"farm/scheduler"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"farm/fsm/overlay"
 	"farm/internal/chunk"
-	"farm/internal/dev/tier"
-	"farm/internal/run/overlay"
+	"farm/internal/testutil/tier"
 	"farm/scheduler"
 )
 

@@ -3,8 +3,8 @@ package fsm
 import (
 	"errors"
 
+	"farm/fsm/overlay"
 	"farm/internal/base/sys/budget"
-	"farm/internal/run/overlay"
 	"farm/internal/work/bug"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
-	"farm/internal/dev/diskreplay"
+	"farm/internal/testutil/diskreplay"
 )
 
 // panicTB implements testingTB in a process that has no test to fail.

@@ -13,7 +13,7 @@ import (
 
 	"farm/internal/base/sys/boltfile"
 	"farm/internal/chunk"
-	"farm/internal/dev/damage"
+	"farm/internal/testutil/damage"
 	"farm/scheduler"
 )
 

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"farm/internal/base/sys/failpoint"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The records of chunks and of many objects have scattered keys, so each flush writes most of their pages again. Besides,

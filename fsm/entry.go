@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/scheduler"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/seeds"
 	"farm/internal/work/bug"
 	"farm/scheduler"
 )

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"farm/fsm/overlay"
 	"farm/internal/base/sys/watchdog"
-	"farm/internal/run/overlay"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/fsm/overlay"
 	"farm/internal/base/sys/boltfile"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/run/overlay"
 	"farm/internal/work/bug"
 	"farm/scheduler"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/scheduler"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"farm/internal/run/overlay"
+	"farm/fsm/overlay"
 )
 
 // The overlay behaves like a single map, however its records are distributed among the layers.

@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"farm/fsm/overlay"
 	"farm/internal/chunk"
-	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
 

@@ -14,8 +14,8 @@ import (
 // map iterations.
 func TestApplyPathIsPure(t *testing.T) {
 	allowed := []string{"bytes", "crypto/sha256", "encoding/binary", "errors", "fmt", "hash/crc32", "runtime/debug", "slices", "strings",
-		"github.com/hashicorp/raft", "farm/internal/wire", "farm/scheduler"}
-	for _, name := range []string{"apply.go", "entry.go", "meta.go", "../internal/run/overlay/overlay.go", "sum.go"} {
+		"github.com/hashicorp/raft", "farm/internal/base/wire", "farm/scheduler"}
+	for _, name := range []string{"apply.go", "entry.go", "meta.go", "overlay/overlay.go", "sum.go"} {
 		f, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
 		if err != nil {
 			t.Fatal(err)

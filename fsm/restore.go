@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"farm/fsm/overlay"
 	"farm/internal/base/sys/failpoint"
-	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/seeds"
 	"farm/scheduler"
 )
 

@@ -4,8 +4,8 @@ import (
 	"iter"
 	"testing"
 
-	"farm/internal/dev/diskreplay"
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/diskreplay"
+	"farm/internal/testutil/seeds"
 )
 
 // sampleOfCuts returns the moments of a crash that a test tries: all in the nightly tier, and otherwise each fifth.

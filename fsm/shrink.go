@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/run/overlay"
+	"farm/fsm/overlay"
 )
 
 // The state file shrinks when its free pages have at least shrinkBytes, and shrinkFactor times the

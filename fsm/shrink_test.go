@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/chunk"
-	"farm/internal/dev/diskreplay"
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/diskreplay"
+	"farm/internal/testutil/seeds"
 	"farm/scheduler"
 )
 

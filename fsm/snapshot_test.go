@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/seeds"
 )
 
 // filledMachine returns a machine with some state and the log that produced it.

@@ -17,11 +17,11 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"farm/fsm/overlay"
 	"farm/internal/base/sys/boltfile"
 	"farm/internal/base/sys/failpoint"
 	"farm/internal/base/sys/scratch"
-	"farm/internal/run/overlay"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // ErrCorrupt is returned if stored bytes have changed: a record or snapshot does not match its

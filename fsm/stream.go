@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The format of a snapshot, which is equal on all replicas at the same index:

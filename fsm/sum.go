@@ -4,7 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // sum is a hash of a set of records that does not depend on their order. It is the sum of the

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/run/sandbox"
+	"farm/internal/sandbox"
 	"farm/internal/work/kinds"
 	"farm/internal/work/tokenid"
 )

@@ -23,11 +23,11 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/ports"
 	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // The test binary also acts as a node. If this variable is set and the first argument is

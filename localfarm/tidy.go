@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/chunkdir"
 )
 

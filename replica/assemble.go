@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"farm/fsm"
-	"farm/replica/consensus"
 	"farm/replica/internal/backups"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
+	"farm/replica/internal/monitor"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/raftstore"
 	"farm/replica/internal/route"
@@ -23,7 +24,6 @@ import (
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
-	"farm/replica/monitor"
 	"farm/scheduler"
 )
 

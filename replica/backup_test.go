@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
 	"farm/fsm"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
 	"farm/scheduler"

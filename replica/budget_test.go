@@ -14,10 +14,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/replica/internal/route"
 	"farm/tasks"
 )

@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 // Set requests that wait for their turn in a namespace need no goroutines.

@@ -13,12 +13,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/base/sys/failpoint"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )

@@ -4,10 +4,10 @@ import (
 	"context"
 	"sync"
 
-	"farm/api"
+	"farm/internal/api"
+	"farm/internal/worker"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/service"
-	"farm/worker"
 )
 
 // newChecker is a variable, because tests on a fake clock cannot have child processes.

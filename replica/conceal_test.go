@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 	"farm/tasks"

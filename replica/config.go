@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/internal/resources/offer"
 	"farm/internal/work/label"
 	"farm/internal/work/names"
+	"farm/internal/work/resources/offer"
+	"farm/internal/worker"
 	"farm/replica/internal/folder"
-	"farm/replica/monitor"
+	"farm/replica/internal/monitor"
 	"farm/scheduler"
-	"farm/worker"
 )
 
 // Limits of the connections to the API.

@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"farm/internal/agent/leaderstream/uplink"
 	"farm/internal/base/net/hosts"
 	"farm/internal/base/net/pace"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
-	"farm/internal/leaderstream/uplink"
+	"farm/internal/testutil/faketime"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 	"farm/tasks"

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
-	"farm/replica/consensus"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
+	"farm/replica/internal/consensus"
 )
 
 // largeDisk is the size of a file system with enough space for a node.

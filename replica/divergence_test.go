@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/scheduler"
 )
 

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/kinds"
 	"farm/replica/internal/store"
 )

@@ -11,14 +11,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
-	"farm/internal/resources/offer"
+	"farm/internal/api"
+	"farm/internal/work/resources/offer"
 	"farm/internal/work/trouble"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/membership"
+	"farm/replica/internal/monitor"
 	"farm/replica/internal/service"
 	"farm/replica/internal/store"
-	"farm/replica/monitor"
 	"farm/scheduler"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 )
 
 // No timeout of raft ends during this test, so only the nodes themselves can start the elections.

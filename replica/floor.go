@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"farm/fsm"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"

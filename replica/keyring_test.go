@@ -14,12 +14,12 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
-	"farm/replica/consensus"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/security"
 	"farm/tasks"

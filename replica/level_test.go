@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/replica/consensus"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/replica/internal/consensus"
 	"farm/scheduler"
 )
 

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"farm/internal/base/sys/openfiles"
-	"farm/internal/resources/offer"
+	"farm/internal/work/resources/offer"
 )
 
 // ErrLimits means that the operating system gives the process too few resources for a node. The

@@ -13,12 +13,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
-	"farm/namespace"
+	"farm/internal/namespace"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )

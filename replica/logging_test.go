@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 )
 
 // Nodes log their setup and warn before a disk is full. The restart of a node needs no action, so

@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/scheduler"
 )
 

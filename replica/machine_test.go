@@ -11,16 +11,16 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/agent/leaderstream/uplink"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
-	"farm/internal/leaderstream/uplink"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/kinds"
+	"farm/internal/worker"
 	"farm/scheduler"
 	"farm/tasks"
-	"farm/worker"
 )
 
 // startWithoutWork starts the first node of a cluster as a secured farm of one node, which runs no tasks.

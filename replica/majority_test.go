@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 )
 
 // While n3 is away, a new machine replaces n2. Then n1 stops and n3 returns, which has never heard of the only other node.

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/pace"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 )
 
 // attachMany opens the streams of workers that send nothing after their Hello.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/replica/consensus"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/replica/internal/consensus"
 	"farm/scheduler"
 )
 

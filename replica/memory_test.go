@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/scheduler"
 )
 

@@ -14,12 +14,12 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/chunk"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 )
 
 // The nodes of these tests know each other by host names, which can be outdated. Each node has one

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/scheduler"
 )
 

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/base/net/pace"
 	"farm/internal/base/net/slowlink"
@@ -25,14 +25,16 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/credential"
 	"farm/internal/work/label"
-	"farm/replica/consensus"
+	"farm/internal/worker"
 	"farm/replica/internal/background"
 	"farm/replica/internal/backups"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/membership"
+	"farm/replica/internal/monitor"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/raftstore"
 	"farm/replica/internal/route"
@@ -42,9 +44,7 @@ import (
 	"farm/replica/internal/streams"
 	"farm/replica/internal/watch"
 	"farm/replica/internal/web"
-	"farm/replica/monitor"
 	"farm/scheduler"
-	"farm/worker"
 )
 
 // Node is a running node. It opens the data folder, starts the parts of the node and stops them in

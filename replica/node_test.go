@@ -14,12 +14,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/chunk"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
-	"farm/worker"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
+	"farm/internal/worker"
 )
 
 func TestMain(m *testing.M) {

@@ -16,10 +16,10 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/traceparent"
-	"farm/internal/dev/tier"
-	"farm/replica/monitor"
+	"farm/internal/testutil/tier"
+	"farm/replica/internal/monitor"
 	"farm/scheduler"
 	"farm/tasks"
 )

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/scheduler"
 	"farm/tasks"
 )

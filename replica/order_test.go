@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/scheduler"
 	"farm/tasks"
 )

@@ -11,13 +11,13 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/slowlink/slowlinktest"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
+	"farm/internal/worker"
 	"farm/scheduler"
 	"farm/tasks"
-	"farm/worker"
 )
 
 // patientFarm is one node without a worker, and a client. Workers reach it through a cable.

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/namespace/form"
-	"farm/namespace/value"
+	"farm/internal/namespace/form"
+	"farm/internal/value"
 	"farm/tasks"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/trouble"
 	"farm/scheduler"
 	"farm/tasks"

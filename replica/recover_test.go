@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 )
 
 // Two of three nodes are lost. The third continues alone and accepts new members.

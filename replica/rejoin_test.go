@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
-	"farm/replica/consensus"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
+	"farm/replica/internal/consensus"
 )
 
 // messages collects log messages for a test.

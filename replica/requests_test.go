@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/replica/internal/route"
 	"farm/replica/internal/streams"
 	"farm/scheduler"

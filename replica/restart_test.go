@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/diskreplay"
-	"farm/internal/dev/tier"
-	"farm/replica/consensus"
+	"farm/internal/testutil/diskreplay"
+	"farm/internal/testutil/tier"
+	"farm/replica/internal/consensus"
 )
 
 // shortConfig returns the configuration of a cluster of one node, which quickly becomes the

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 // Many clients create variables in one namespace, while cells change it. All requests succeed,

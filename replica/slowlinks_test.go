@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"farm/internal/base/net/slowlink/slowlinktest"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

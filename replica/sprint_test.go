@@ -8,10 +8,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/scheduler"
 	"farm/tasks"
 )

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/replica/internal/folder"
 	"farm/scheduler"
 )

@@ -3,8 +3,8 @@ package replica
 import (
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 )
 
 // Without a majority, a node reports itself and the members that answer it.

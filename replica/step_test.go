@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/remark"
 	"farm/scheduler"
 	"farm/tasks"

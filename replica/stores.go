@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
+	"farm/internal/worker"
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
 	"farm/scheduler"
-	"farm/worker"
 )
 
 // A store needs a majority of the nodes, and a node that stops cannot know whether the others follow. So

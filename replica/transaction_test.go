@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/scheduler"
 	"farm/tasks"
 )

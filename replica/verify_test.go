@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
 	"farm/fsm"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
-	"farm/replica/consensus"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/peers"
 )
 

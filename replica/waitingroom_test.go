@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/headroom"
-	"farm/internal/dev/tier"
-	"farm/internal/resources/offer"
+	"farm/internal/testutil/tier"
+	"farm/internal/work/resources/offer"
 	"farm/replica/internal/background"
 	"farm/scheduler"
 	"farm/tasks"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/web"
 )
 

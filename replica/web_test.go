@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sort"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // AuditEvent is an entry of the audit log. Its texts are part of the state.

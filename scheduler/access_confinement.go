@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A subtask has the token of its parent, but the worker of a handler chooses its work. So if the token of that worker has

@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // A worker machine belongs to its token, so it cannot change to a newer one without losing its attempts. A client that
 // starts workers therefore gives them a token with a short life, and renews that token for as long as it runs.

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // securedState applies commands as a replica does that restarts after each of them.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 	"farm/internal/work/tokenid"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/tokenid"
 )
 

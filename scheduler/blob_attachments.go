@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/internal/work/kinds"
 )
 

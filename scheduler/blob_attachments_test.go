@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
-	"farm/internal/wire"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/kinds"
 )
 

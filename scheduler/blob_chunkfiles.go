@@ -3,8 +3,8 @@ package scheduler
 import (
 	"errors"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // From the level ChunkFiles on, the bytes of a large chunk are in a file on each node, and the state has only its size.

@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"fmt"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/scheduler/internal/heap"
 )
 

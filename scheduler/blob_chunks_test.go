@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/dev/tier"
-	"farm/internal/wire"
+	"farm/internal/testutil/tier"
 )
 
 // bulk creates large values that need little memory, because they consist of the same chunk

@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // Limits of programs, attached files and output files. The limits of finished tasks do not count them,

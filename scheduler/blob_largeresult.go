@@ -1,8 +1,8 @@
 package scheduler
 
 import (
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // The result of a task that is too large for its outcome is stored in chunks, like a large

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"errors"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // A bundle with attributes can have a plain twin, which has the same files without their attributes, and shares most chunks with it.

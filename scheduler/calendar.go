@@ -3,7 +3,7 @@ package scheduler
 import (
 	"math"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The state knows two times, both in unix nanoseconds:

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 const hour = 3600 * second

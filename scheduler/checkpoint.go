@@ -6,8 +6,8 @@ import (
 	"errors"
 	"slices"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/internal/work/kinds"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/tier"
 )
 
 func newCheckpointScene(t *testing.T) *scene {

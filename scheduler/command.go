@@ -1,8 +1,8 @@
 package scheduler
 
 import (
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // Command is one requested change of the state. Each implementation is a pointer type. A log

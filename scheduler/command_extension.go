@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // The fields of a command have fixed places, so a new field would make earlier entries unreadable.
 // New fields therefore travel in the extension, a list of tagged values before the command:

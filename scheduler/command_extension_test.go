@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 func TestExtensionOfCommands(t *testing.T) {

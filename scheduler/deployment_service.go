@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A service is a set of deployments that have got their present versions from one command. Each pattern stays a deployment,

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"farm/internal/dev/tier"
-	"farm/internal/resources"
+	"farm/internal/testutil/tier"
+	"farm/internal/work/resources"
 )
 
 // slotFarm has the worker n1 with one ordinary slot, and the deployments slow-* with three slots and quick-* without any.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/resources"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
 )
 
 // callBody returns the encoded api.Work that calls a method.

@@ -173,7 +173,7 @@
 //	advanceCommit  applies all drafts, and closes the stretch
 //
 // Between DraftOf and the report, the worker compares the count with its own before any code runs
-// (internal/run/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing
+// (internal/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing
 // or a task fails, dropStretch takes the loop back to its stored round (steps_stretch_loss.go).
 //
 // Most rounds of a stretch skip this way: in a sprint, the leader runs them without tasks (steps_sprint.go).

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 	"farm/scheduler/internal/placement"
 )
 

@@ -3,7 +3,7 @@ package scheduler_test
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	. "farm/scheduler"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/trouble"
 	"farm/replica/apiconv"
 	. "farm/scheduler"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 	. "farm/scheduler"
 )
 

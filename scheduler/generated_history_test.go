@@ -8,8 +8,8 @@ import (
 	"runtime/debug"
 	"slices"
 
-	"farm/internal/dev/released"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/released"
 	"farm/replica/taskindex"
 	. "farm/scheduler"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/resources"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
 	. "farm/scheduler"
 )
 

@@ -1,7 +1,7 @@
 package scheduler_test
 
 import (
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 	. "farm/scheduler"
 )
 

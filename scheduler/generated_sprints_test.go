@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/dev/seeds"
+	"farm/internal/api"
+	"farm/internal/testutil/seeds"
 	. "farm/scheduler"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	. "farm/scheduler"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/resources"
+	"farm/internal/testutil/seeds"
+	"farm/internal/work/resources"
 	. "farm/scheduler"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/source"
 	. "farm/scheduler"
 )

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"farm/internal/resources"
 	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
 	. "farm/scheduler"
 )
 

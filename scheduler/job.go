@@ -3,7 +3,7 @@ package scheduler
 import (
 	"bytes"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Job is a set of tasks that apply one function to many inputs.

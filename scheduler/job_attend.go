@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // A local farm ends with the command that has started it, so the unfinished job of a killed command would continue with
 // the next farm in that folder. The command that starts that farm holds such a job instead. The scheduler only stores the

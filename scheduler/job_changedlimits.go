@@ -3,7 +3,7 @@ package scheduler
 import (
 	"cmp"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A retry can give the inputs of a job more time, also those whose cancelled task runs again as it is. The job records the

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The retry of a job can give its tasks another timeout, and lets them continue from the checkpoints of their inputs.

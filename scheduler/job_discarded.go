@@ -3,7 +3,7 @@ package scheduler
 import (
 	"math"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A task that keeps no files reports how many it has created. Its job adds them up when the task ends with results. Each

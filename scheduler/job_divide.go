@@ -3,7 +3,7 @@ package scheduler
 import (
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A task of a map has many inputs, but the fate of one input must not depend on the others. If an

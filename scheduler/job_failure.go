@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // A job needs its failed and cancelled tasks. A failed batch has the results of its other inputs,
 // a retry takes the inputs from its body, and readers find each task from the inputs of the task

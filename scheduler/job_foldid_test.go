@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 // submitA opens a job with a fold, whose task "a" stays for only a minute.

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // An ordered job folds results in the order of its inputs. Sums of floating-point numbers and

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"encoding/binary"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // After a retry, an ordered job goes on with the first input whose result it has not folded. A task that replaces a failed

@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"testing"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 func TestOutputCommandsSurviveTheLog(t *testing.T) {

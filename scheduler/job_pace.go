@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // Pace is the recent speed of a job. It counts only the time in which an attempt of the job ran, so a wait
 // for workers does not lower it. The zero value means that the speed is not known.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"math"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/scheduler/internal/placement"
 )
 

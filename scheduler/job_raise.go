@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // raisedVersion is the mark before the rest of the record of a job with LeastRetries.
 const raisedVersion = 70

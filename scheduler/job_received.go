@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // From the level JobRules, a map remembers which inputs it has received. It therefore refuses an input whose task has

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"cmp"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The retry of a job can ask for other CPUs and memory, so that inputs which ran out of memory get more.

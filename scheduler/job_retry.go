@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Replace is a step in the retry of a job. It replaces a task that did not succeed by new

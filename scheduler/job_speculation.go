@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 	"farm/scheduler/internal/placement"
 )

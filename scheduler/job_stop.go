@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A map can have a limit of failed inputs. It reaches the limit at the failure that is number Stop.After in the order

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/seeds"
 )
 
 // mapTask returns the submission of a task of the map j.

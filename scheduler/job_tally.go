@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // MaxTallies is the number of workers for which a job has a Tally. Later workers have none.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/scheduler/internal/placement"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/resources"
+	"farm/internal/testutil/seeds"
 	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
 )
 
 // lab is a farm with several users, whose tasks end in the order of their start.

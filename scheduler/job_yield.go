@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A client sizes a batch by the inputs that have run before. If its own inputs are far slower, one

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"encoding/binary"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The tasks of a loop vanish with their round (see steps_loop.go). From the level loopJournals on,

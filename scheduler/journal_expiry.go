@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The record of a closed loop stays for a year or more. Its journal can hold gigabytes, and so

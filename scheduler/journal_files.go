@@ -1,8 +1,8 @@
 package scheduler
 
 import (
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // A journal holds the bundle of each part or message that has created files. A client writes the bundles in

@@ -3,10 +3,10 @@ package scheduler
 import (
 	"bytes"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
-// An outcome is the message Outcome of api/farm.proto. Only steps look into it. The scheduler
+// An outcome is the message Outcome of internal/api/farm.proto. Only steps look into it. The scheduler
 // reads the few fields itself, so that the result can never depend on the version of a library.
 
 // Numbers of the fields of an outcome.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Limits of the texts in a journal.
@@ -14,7 +14,7 @@ const (
 	maxWarningBytes   = 500
 )
 
-// Kinds of entries. LoopEntry in api/farm.proto describes them.
+// Kinds of entries. LoopEntry in internal/api/farm.proto describes them.
 const (
 	entryStdout  = "stdout"
 	entryStderr  = "stderr"

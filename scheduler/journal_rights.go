@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A token that applies to the group of a loop need not apply to all its tasks. A message can leave the

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"farm/api"
-	"farm/internal/wire"
+	"farm/internal/api"
+	"farm/internal/base/wire"
 )
 
 // valueScene has a loop of four rounds in c0. The value of each round is its number.

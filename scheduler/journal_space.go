@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A loop can fill the disks with files of which its user has long had a copy. So from the level

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 )
 

@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // A journal keeps the newest value of the first namespace's part, and a series of earlier values
 // that are numbers. The series has the rounds 1, 1+stride, 1+2*stride and so on. When it would

@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // lastBackupKey is the key of the record with the date of the newest complete backup.
 const lastBackupKey = "Bl"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/internal/work/group"
 	"farm/internal/work/names"
 	"farm/internal/work/source"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/group"
 	"farm/internal/work/source"
 	"farm/scheduler/internal/ledger"

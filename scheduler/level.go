@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // The feature level is a number in the state. It allows nodes of different versions to compute
 // the same state from the same log. New commands, records and rules take effect only at the

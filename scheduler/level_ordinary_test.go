@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // A new rule can break the use that was right before it. This file has such uses, which must work

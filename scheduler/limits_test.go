@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 func submitted(t *testing.T, s *State, c Submit, want Code, text string) {

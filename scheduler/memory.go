@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Each node holds all live tasks, open jobs, keys and namespaces in memory. One account estimates that memory. It is a

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"weak"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 )
 
 // checkAccount compares the account of memory with a count from the beginning.

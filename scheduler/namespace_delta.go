@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // Delta contains the items that a task adds, changes and removes in its namespace. The

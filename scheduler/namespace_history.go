@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // Limits of the history of a namespace, and of forks.

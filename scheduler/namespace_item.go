@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // Item is one stored entry of a namespace. Only the engine of the namespace reads the bytes of

@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // Stamp identifies one content of a namespace. The version alone does not, because it begins again
 // after a Drop. Both numbers are 0 if the namespace does not exist.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/source"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // newTimedBank returns a bank whose acct-1 has three timers: its own, a client's call and a cell.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A bug of the scheduler can stop all nodes when some work becomes due, and would stop a restored

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // A stage is a job that names earlier jobs, and jobs that are joined in this way form a pipeline. The result and the created

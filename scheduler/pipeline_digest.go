@@ -1,8 +1,8 @@
 package scheduler
 
 import (
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // digest is a hash of the jobs that all inputs of a stage share: those of FromAll and AfterAll. It becomes a part of each

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"strconv"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/internal/work/source"
 	"farm/scheduler/internal/outcome"
 )

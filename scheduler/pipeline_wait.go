@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/internal/work/source"
 	"farm/scheduler/internal/outcome"
 )

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // pendingChanges has the unfinished changes that the records of the tasks do not show, see portion.go. For

@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // hasPendingChanges reports whether later entries must continue a chore.

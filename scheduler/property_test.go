@@ -11,8 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/seeds"
 )
 
 // history records the effects of commands, independently of the state, for later checks.

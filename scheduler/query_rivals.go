@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 	"farm/internal/work/waiting"
 	"farm/scheduler/internal/placement"
 )

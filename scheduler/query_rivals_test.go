@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // limitedToken returns a token that sees only the namespaces and the loop l.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // TestKeysOfOneQueueLeaveRoom checks that the keys and unique keys of one queue block other queues

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/scheduler/internal/placement"
 )
 

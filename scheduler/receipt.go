@@ -3,7 +3,7 @@ package scheduler
 import (
 	"encoding/binary"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A client call that creates a task or job is repeatable through its ID. One that cancels, retries or removes something leaves

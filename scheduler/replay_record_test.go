@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/scheduler"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/scheduler"
 )
 

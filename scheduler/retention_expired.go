@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A Keep also applies to a failed task, because users rely on it to free an ID or to erase an input. If it is shorter than

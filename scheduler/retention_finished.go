@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // finishedList is the list of finished tasks and jobs, in the order in which they ended.

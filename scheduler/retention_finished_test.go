@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 // finishedIDs reads the list of finished tasks in pages of look tasks.

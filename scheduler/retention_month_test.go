@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/fsm"
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/scheduler"
 )
 

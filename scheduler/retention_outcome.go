@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // From the level RetentionByOutcome on, the outcome of a task decides which other tasks can displace it:

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 // smallScene returns a scene of the newest level in which each class has space for 4 tasks.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // parkedTasks counts the parked tasks of each queue. A parked task is a failed task that is kept,

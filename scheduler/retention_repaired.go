@@ -3,8 +3,8 @@ package scheduler
 import (
 	"encoding/binary"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/internal/work/source"
 )
 

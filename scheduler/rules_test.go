@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 func receiverOf(fn *ast.FuncDecl) string {

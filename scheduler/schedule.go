@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/source"
 	"farm/scheduler/internal/heap"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // schedule returns a random command about schedules.

@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // Each start of a node has a number, which the data folder and the state store. An outdated
 // copy of the folder has an older number. The state therefore detects the copy, even if no

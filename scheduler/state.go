@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/scheduler/internal/ledger"
 	"farm/scheduler/internal/placement"
 )

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 func TestStopWhileARoundWaitsForItsFirstPart(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/internal/resources"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/placement"
 )
 

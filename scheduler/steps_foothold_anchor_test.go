@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 func forEachStretch(t *testing.T, test func(*testing.T, simulation)) {

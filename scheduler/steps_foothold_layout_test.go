@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // beginCrowded runs a loop of large members with a long interval into round 5, on a worker with one slot.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // returnAfter is the time after which a worker returns a task that waits for a slot.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/placement"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // A sharedFarm runs sprints as the leader and the workers do. Their calls take slots of which the state

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/resources"
 	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/placement"
 )
 

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // From the level restartedScripts until AdoptWork, a loop leaves a mark in each namespace of its group. So these

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/group"
 )
 

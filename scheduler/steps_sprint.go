@@ -3,7 +3,7 @@ package scheduler
 import (
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Any loss drops a whole stretch, so nothing within a stretch must last, and its rounds need no log. From

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // AdvanceSprint records the progress, the end or the loss of a sprint. It needs feature level 11.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Users steer a loop that runs: they set a parameter, scatter new data, or run a step in its group. From

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A pause lasts as long as its work is in the lines of the members, because the next parts would wait there

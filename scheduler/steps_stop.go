@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A stop waits for the end of the round, and some rounds never end: a part hangs, two namespaces answer

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/scheduler/internal/heap"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A timer, a request or a task with a chosen ID acts as soon as it exists, so a stretch must not create it.

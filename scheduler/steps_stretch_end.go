@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 )
 
@@ -13,7 +13,7 @@ import (
 // and the end of its lifetime. From the level plannedEnds on, a draining worker still gets the tasks
 // that continue its drafts, and the loop stores after the present round. The next round is an ordinary
 // one, so its tasks take the members to other workers. The worker waits for that store like for a
-// running attempt (internal/run/agent/drain.go).
+// running attempt (internal/agent/attempts/drain.go).
 //
 // A drain can be shorter than a round. So a loop also measures its rounds and stores, and stores
 // while they still fit into the lifetime of each holder. Suppose that a round takes two seconds and a store

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // onPlannedEnds is onEachLevel for the levels at which a planned end costs no round.

@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // A task that fails has spoilt its draft, and with it the stretch. From the level defaultStretches on, the
 // loop then catches up: it computes the rounds before the failure again, and stores them. So the members

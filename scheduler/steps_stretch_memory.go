@@ -3,7 +3,7 @@ package scheduler
 import (
 	"fmt"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Only a worker knows whether drafts fit into its memory. If they do not, its reports name a shortage.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Some commands would stop or refuse the next task of a loop, or take its worker away: a deployment, the

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"strconv"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A store is one more wave. Each member gets a task that runs no code, and reports the draft as a delta.

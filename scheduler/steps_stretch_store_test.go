@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 func TestStretchMakesOneVersion(t *testing.T) {

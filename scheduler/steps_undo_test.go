@@ -3,7 +3,7 @@ package scheduler
 import (
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // payThroughBank lets a part in c0 send to the bank, which sends to a supplier twice, and to c0.

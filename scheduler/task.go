@@ -3,8 +3,8 @@ package scheduler
 import (
 	"bytes"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/placement"
 )

@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/source"
 )
 

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // All live tasks are in memory, and each change of a task writes its whole record. So from the level separateBodies on, a

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/tier"
 )
 
 // submissions are the tasks that a report must create.

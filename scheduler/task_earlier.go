@@ -3,7 +3,7 @@ package scheduler
 import (
 	"bytes"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // MaxEarlierBytes is the size of all outcomes that a task keeps of its earlier attempts. It

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Nodes and clients repeat each unanswered call on its own, so submissions can reach the log in any order. A client that sends

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // During an outage, many tasks wait for their next attempt, and each has the errors of the earlier ones. So from the level

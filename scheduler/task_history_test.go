@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 // checkHistories checks that tasks and the records of their histories belong together.

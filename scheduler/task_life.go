@@ -89,7 +89,7 @@ import "fmt"
 //  6. The place of a task follows from the records. loadTask finds it again, so a replica that has just
 //     loaded its state decides like one that has applied the whole log.
 //
-// TestGeneratedHistories, TestInvariants and package chaos/sim check this machine with random histories.
+// TestGeneratedHistories, TestInvariants and package replica/internal/sim check this machine with random histories.
 type TaskState uint8
 
 // The states of a task. Succeeded, Failed and Cancelled are final.

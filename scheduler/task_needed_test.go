@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 const minute = 60 * second

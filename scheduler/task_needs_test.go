@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // runTasks submits and completes n private tasks, one after the other, and returns the time that

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 func TestOptionsRoundTrip(t *testing.T) {

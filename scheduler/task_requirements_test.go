@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 func (f fields) amounts() resources.Amounts {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/internal/work/kinds"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
-	"farm/internal/dev/tier"
-	"farm/internal/resources"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
 )
 
 // reuseScene is a secured farm with one worker, in which each task has a job of its own.

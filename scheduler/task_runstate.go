@@ -1,8 +1,8 @@
 package scheduler
 
 import (
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 // runState is what the scheduler has learnt about a task, as opposed to what its client has asked for.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A running task without a place in a line can have a second attempt on another worker. job_speculation.go decides when. This

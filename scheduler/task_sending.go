@@ -1,6 +1,6 @@
 package scheduler
 
-import "farm/internal/wire"
+import "farm/internal/base/wire"
 
 // sending records how a message was sent. From the level orderedMessages on, the messages of steps have
 // it, and so do the tasks that may have to follow them (task_latecomer.go). It keeps the facts that are

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"cmp"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/source"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/tier"
 )
 
 // tieModel plays methods and an operator. It knows from their acts alone which timers and replies may run.

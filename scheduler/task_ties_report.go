@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Only the report of a method makes a task a named timer, a request or a reply. No encoding of a Submit has these parts, so

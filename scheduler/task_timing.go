@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Timing contains the options of a task for times and dependencies. Times are unix nanoseconds,

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"encoding/binary"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // uniqueKeys knows which task holds each unique key. Only one task at a time can hold a key. The

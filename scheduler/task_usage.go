@@ -3,8 +3,8 @@ package scheduler
 import (
 	"math"
 
-	"farm/internal/resources"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/work/resources"
 )
 
 // AttemptUsage is what an attempt has used, as its worker has measured it. A field is 0 if it is not

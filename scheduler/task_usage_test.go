@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 func usageFarm(level uint64) *State {

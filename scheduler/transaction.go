@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A transaction is a task that imports namespaces. It has a place in the line of its own namespace

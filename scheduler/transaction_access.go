@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Write is the change of one namespace in a transaction.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sort"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 	"farm/internal/work/kinds"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/wire"
 )
 
 func numberedNames(n int) (names []string) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 // avoids reports whether a task keeps away from a worker, as placement/avoid.go describes it.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/seeds"
 	"farm/scheduler/internal/placement"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/scheduler/internal/placement"
 )
 

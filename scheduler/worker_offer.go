@@ -1,8 +1,8 @@
 package scheduler
 
 import (
-	"farm/internal/resources"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/placement"
 )
 

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The order of an operator belongs to the name of a worker, so it outlasts the worker's record. A drain applies to each

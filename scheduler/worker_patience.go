@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // A worker that has fallen silent may still compute. The farm therefore waits for its long attempts,

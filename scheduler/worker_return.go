@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The loss of a worker only permits other attempts. A worker that returns names the attempts that it has begun, and

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 const millisecond = second / 1000

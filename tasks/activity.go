@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/remark"
 )

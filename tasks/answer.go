@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/awaited"
 	"farm/internal/work/caution"
 	"farm/internal/work/kinds"

@@ -7,9 +7,9 @@ import (
 	"reflect"
 	"strings"
 
-	"farm/api"
-	"farm/namespace/form"
-	"farm/namespace/value"
+	"farm/internal/api"
+	"farm/internal/namespace/form"
+	"farm/internal/value"
 )
 
 // SetArray is like [Var.Push] for numbers whose type is only known at run time, such as the result of [ReadArray]. A new

@@ -11,13 +11,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/agent"
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/run/agent"
-	"farm/internal/run/agent/attempts"
-	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
+	"farm/internal/work/taskopts"
 )
 
 // Attempt describes the attempt for which a handler runs. The handler gets it from FromContext. It

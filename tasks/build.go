@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/run/program/gobuild"
+	"farm/internal/program/gobuild"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/caution"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"

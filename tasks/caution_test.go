@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 	"farm/internal/work/caution"
 )
 

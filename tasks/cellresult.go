@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"farm/internal/base/text/plainjson"
+	"farm/internal/value"
 	"farm/internal/work/kinds"
-	"farm/namespace/value"
 )
 
 // takeExact keeps the exact value of a cell, and gives Value the unexported fields that the JSON of a variable would have.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // VersionChanges lists the variables and declarations that one version of a namespace changed.

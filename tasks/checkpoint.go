@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
-	"farm/internal/run/agent"
-	"farm/internal/run/checkpoint"
+	"farm/internal/agent"
+	"farm/internal/api"
+	"farm/internal/value/checkpoint"
 	"farm/tasks/internal/conn"
 )
 

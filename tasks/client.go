@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
 	"farm/internal/work/awaited"
 	"farm/internal/work/engines"

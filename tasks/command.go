@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/argv"
 	"farm/internal/command/shell"
 	"farm/internal/work/kinds"

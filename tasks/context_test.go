@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 type testKey int

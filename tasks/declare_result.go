@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/base/text/jsonfields"
 	"farm/internal/base/text/plainjson"
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 // The result of a declared handler has the rules of its input (input.go). They apply to each value and not to the

@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/program/schema"
-	"farm/internal/run/program/deploycheck"
+	"farm/internal/api"
+	"farm/internal/program/deploycheck"
+	"farm/internal/value/schema"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"

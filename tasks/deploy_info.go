@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // DeploymentInfo describes one version of a deployment.

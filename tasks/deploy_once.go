@@ -3,7 +3,7 @@ package tasks
 import (
 	"context"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // checkOnces gives a method without a deployment the check of a stored sync.Once. p can be nil. A task

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"farm/api"
-	"farm/internal/program/schema"
-	"farm/internal/run/program/deploycheck"
+	"farm/internal/api"
+	"farm/internal/program/deploycheck"
+	"farm/internal/value/schema"
 	"farm/tasks/internal/cargo"
 )
 

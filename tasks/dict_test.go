@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"farm/api"
-	"farm/namespace/value"
+	"farm/internal/api"
+	"farm/internal/value"
 	"farm/tasks/internal/fake"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // DrainWorker stops the assignment of new attempts to a worker. The worker finishes the attempts

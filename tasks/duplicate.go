@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 // sentValue is a value on its way to one or more variables. Their sets can run at the same time.

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/namespace/value"
+	"farm/internal/api"
+	"farm/internal/value"
 )
 
 func TestSetAcceptsTheUnexportedFieldsOfLibraries(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/tasks/internal/fake"
 )
 

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/job/describe"
 )
 

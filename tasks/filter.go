@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
+	"farm/internal/work/taskopts"
 )
 
 // Filter selects tasks. Each field that is not empty is a condition.

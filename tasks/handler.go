@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"farm/internal/base/text/plainjson"
+	"farm/internal/value"
 	"farm/internal/work/names"
-	"farm/namespace/value"
 )
 
 // HandlerFunc is a handler with JSON as input and result. If it returns an error, the attempt has

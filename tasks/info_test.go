@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // TestStatusLevel checks that the level 0 of a node means the first feature level, because such

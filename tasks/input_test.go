@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 type textKey struct{ text string }

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/record"
 	"farm/tasks/internal/job/send"

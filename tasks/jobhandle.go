@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job"
 	"farm/tasks/internal/job/record"

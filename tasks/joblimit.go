@@ -3,7 +3,7 @@ package tasks
 import (
 	"context"
 
-	"farm/internal/taskopts"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/job/record"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/waiting"
 )
 

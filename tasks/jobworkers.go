@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/straggler"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 func TestNoEstimateBehindAStraggler(t *testing.T) {

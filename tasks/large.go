@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/tasks/internal/conn"

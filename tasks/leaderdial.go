@@ -6,11 +6,11 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/agent/leaderstream"
+	"farm/internal/agent/leaderstream/relay"
+	"farm/internal/api"
 	"farm/internal/base/net/slowlink"
 	"farm/internal/base/text"
-	"farm/internal/leaderstream"
-	"farm/internal/leaderstream/relay"
 	"farm/tasks/internal/conn"
 )
 

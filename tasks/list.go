@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )

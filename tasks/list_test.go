@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 	"farm/tasks/internal/fake"
 )
 

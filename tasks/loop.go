@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/remark"
 	"farm/internal/work/rerun"
 )

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"

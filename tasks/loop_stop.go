@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/awaited"
 	"farm/internal/work/remark"
 )

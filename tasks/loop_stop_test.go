@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 	"farm/internal/work/awaited"
 	"farm/internal/work/remark"
 	"farm/tasks/internal/fake"

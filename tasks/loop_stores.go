@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // maxStoreEvery is the greatest StepOptions.StoreEvery.

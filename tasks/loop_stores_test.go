@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 	"farm/internal/work/awaited"
 	"farm/tasks/internal/fake"
 )

@@ -3,7 +3,7 @@ package tasks
 import (
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/argv"
 	"farm/internal/command/shell"
 	"farm/internal/work/kinds"

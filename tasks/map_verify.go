@@ -3,7 +3,7 @@ package tasks
 import (
 	"context"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
 	"farm/internal/work/straggler"

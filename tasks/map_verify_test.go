@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 )
 
 func TestVerifyChecksTheLastInput(t *testing.T) {

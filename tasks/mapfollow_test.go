@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/tasks/internal/fake"
 	"farm/tasks/internal/job/send"
 )

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"reflect"
 
-	"farm/api"
-	"farm/internal/program/unsent"
-	"farm/internal/run/program/protocol"
-	"farm/internal/taskopts"
+	"farm/internal/api"
+	"farm/internal/program/protocol"
+	"farm/internal/value"
+	"farm/internal/value/unsent"
 	"farm/internal/work/kinds"
-	"farm/namespace/value"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/cargo"
 )
 

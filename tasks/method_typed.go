@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 )
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/remark"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"

@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
+	"farm/internal/namespace/form"
+	"farm/internal/value"
 	"farm/internal/work/group"
 	"farm/internal/work/remark"
-	"farm/namespace/form"
-	"farm/namespace/value"
 )
 
 // Namespace refers to a durable namespace. Creating a Namespace value makes no request; the first
@@ -282,7 +282,7 @@ func (n *Namespace) Fork(ctx context.Context, to string) error {
 }
 
 // Contents is the content of a namespace at one version, in an opaque encoding. Export in package
-// farm/namespace writes it to a file.
+// farm/internal/namespace writes it to a file.
 type Contents struct {
 	Version uint64
 	Items   map[string][]byte
@@ -366,7 +366,7 @@ func (n *Namespace) Show(ctx context.Context) (*NamespaceInfo, error) {
 }
 
 // Items returns the stored items of the namespace, with only the beginning of large variables.
-// Package farm/namespace can check a cell against them.
+// Package farm/internal/namespace can check a cell against them.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {

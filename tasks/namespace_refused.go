@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // writeOrForget is write for a request whose ID the caller does not know. It removes the task if the

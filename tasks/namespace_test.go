@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 	"farm/tasks/internal/fake"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/tasks/internal/conn"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 )
 
 // TestHandlerKeepsItsUnitsUntilItReturns revokes a handler that ignores its context.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/agent/leaderstream"
+	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/leaderstream"
 	"farm/internal/work/product"
 )
 

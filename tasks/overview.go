@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Overview summarises the tasks that the client's token can see. If thousands of tasks are

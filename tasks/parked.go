@@ -7,7 +7,7 @@ import (
 	"iter"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/caution"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"

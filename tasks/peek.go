@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
-	"farm/namespace/value"
+	"farm/internal/api"
+	"farm/internal/value"
 )
 
 // Peek is like Variable, but never runs a task, so it changes nothing and needs only RoleRead. It

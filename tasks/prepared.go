@@ -7,11 +7,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/namespace/form"
-	"farm/namespace/value"
+	"farm/internal/namespace/form"
+	"farm/internal/value"
 )
 
 // The client makes the stored item of a large value itself, and only once for all namespaces that need the same form.

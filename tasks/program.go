@@ -1,7 +1,7 @@
 package tasks
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 )

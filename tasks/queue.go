@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
+	"farm/internal/work/taskopts"
 )
 
 // DefaultQueue is the queue of tasks that name none.

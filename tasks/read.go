@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
 )
 
 // readGrace lets the leader report the timeout of a read first, because only it knows the reason.

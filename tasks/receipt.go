@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Receipt stores a note under a key unless the key already has one, and returns the stored note. An empty note only reads.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

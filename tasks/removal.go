@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/group"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 const (

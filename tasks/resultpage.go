@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/budget"
 	"farm/tasks/internal/job/deliver"
 	"farm/tasks/internal/job/read"

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Retention tells how long finished tasks without Task.Keep really stay. Each time is Usual, unless a limit has removed

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
-	"farm/internal/run/agent/attempts"
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
 )
 
 // routineIdleTime is how long an idle goroutine is kept.

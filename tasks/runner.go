@@ -8,9 +8,9 @@ import (
 	"log/slog"
 	"time"
 
+	"farm/internal/agent"
+	"farm/internal/agent/attempts"
 	"farm/internal/base/net/traceparent"
-	"farm/internal/run/agent"
-	"farm/internal/run/agent/attempts"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks/internal/timeskip"

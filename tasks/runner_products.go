@@ -8,10 +8,10 @@ import (
 	"reflect"
 	"sync"
 
+	"farm/internal/agent"
 	"farm/internal/base/text/plainjson"
-	"farm/internal/run/agent"
-	stagearguments "farm/internal/run/arguments"
 	"farm/internal/tables/records"
+	stagearguments "farm/internal/value/arguments"
 	"farm/internal/work/product"
 )
 

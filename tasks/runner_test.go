@@ -14,10 +14,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/leaderstream"
-	"farm/internal/run/agent"
+	"farm/internal/agent"
+	"farm/internal/agent/leaderstream"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 	"farm/tasks/internal/fake"
 )
 

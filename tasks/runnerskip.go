@@ -3,7 +3,7 @@ package tasks
 import (
 	"time"
 
-	"farm/internal/run/agent/attempts"
+	"farm/internal/agent/attempts"
 	"farm/tasks/internal/timeskip"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // ScanOptions says what [View.Scan] reads.
@@ -52,7 +52,7 @@ type StoredValue struct {
 	Type    string // Go type of the variable
 	Version uint64 // version of the namespace that last changed it
 	// These fields serve farm's own tools. Other programs have Row.Get and Row.Variable.
-	Unit    []byte   // for package namespace/value
+	Unit    []byte   // for package internal/value
 	Root    int      // position of the variable in Unit
 	Methods []string // methods with which the namespace's types write their JSON, such as "T.MarshalJSON"
 }

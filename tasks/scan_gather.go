@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 // GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in

@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"reflect"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text/plainjson"
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 // ScatterJSON is [Var.Scatter] for values that are JSON. An existing variable keeps its type. A new one gets the slice type

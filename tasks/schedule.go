@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
-	"farm/internal/taskopts"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/taskopts/batches"
 )
 
 // CatchUp is the policy for missed times of a schedule: times at which farm could not submit the

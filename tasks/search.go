@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // TaskPage is one page of a search.

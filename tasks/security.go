@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
 )
 

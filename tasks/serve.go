@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"farm/internal/leaderstream"
-	"farm/internal/resources/offer"
-	"farm/internal/run/agent"
+	"farm/internal/agent"
+	"farm/internal/agent/leaderstream"
 	"farm/internal/work/label"
 	"farm/internal/work/names"
+	"farm/internal/work/resources/offer"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/timeskip"
 )

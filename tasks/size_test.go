@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )

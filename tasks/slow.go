@@ -3,9 +3,9 @@ package tasks
 import (
 	"strings"
 
-	"farm/api"
-	"farm/internal/resources"
-	"farm/internal/wire/changes"
+	"farm/internal/api"
+	"farm/internal/base/wire/changes"
+	"farm/internal/work/resources"
 	"farm/internal/work/slow"
 )
 

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/nsimport"
+	"farm/internal/work/nsimport"
 	"farm/tasks/internal/conn"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // messageChoice says whether the steps of a view include their messages.

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/rerun"
 	"farm/internal/work/wording"
 	"farm/tasks/internal/conn"

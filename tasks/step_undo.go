@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/remark"
 )
 

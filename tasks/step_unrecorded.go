@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/group"
 )
 

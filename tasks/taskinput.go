@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
+	"farm/internal/value"
 	"farm/internal/work/kinds"
-	"farm/namespace/value"
 	"farm/tasks/internal/cargo"
 )
 

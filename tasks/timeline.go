@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // AttemptFilter selects attempts. Each field that is not empty is a condition.

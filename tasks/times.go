@@ -3,8 +3,8 @@ package tasks
 import (
 	"time"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
+	"farm/internal/work/taskopts"
 )
 
 // When is the condition on the tasks in Task.After.

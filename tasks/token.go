@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
 )
 

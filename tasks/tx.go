@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/base/text/plainjson"
-	"farm/namespace/value"
+	"farm/internal/value"
 	"farm/tasks/internal/conn"
 )
 

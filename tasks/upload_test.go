@@ -12,9 +12,9 @@ import (
 	"sync"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/fake"
 	"farm/tasks/internal/job/send"

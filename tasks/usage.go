@@ -3,7 +3,7 @@ package tasks
 import (
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Usage is what an attempt has used. A field is 0 if farm does not know it: the attempt has not ended or

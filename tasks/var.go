@@ -6,7 +6,7 @@ import (
 	"go/token"
 	"reflect"
 
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 // Var is the declaration of a variable: its name and its Go type. Create it with [DeclareVar]. It works in any

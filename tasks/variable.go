@@ -9,12 +9,12 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/budget"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/chunk"
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"farm/api"
-	"farm/namespace/value"
+	"farm/internal/api"
+	"farm/internal/value"
 )
 
 // viewParallel is how many namespaces of a view are read or written at the same time. It does not limit a step.

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // A running loop must get the sets of a view between the same two rounds. So the client first submits a

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // MaxSnooze is the longest time for which Snooze can postpone a task.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/awaited"
 	"farm/internal/work/names"
 	"farm/tasks/internal/conn"

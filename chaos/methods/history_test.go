@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"farm/chaos/methods/model"
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"farm/chaos/methods/model"
-	"farm/internal/dev/tier"
-	"farm/internal/run/program/protocol"
-	"farm/internal/wire/changes"
-	"farm/internal/wire/frame"
+	"farm/internal/base/wire/changes"
+	"farm/internal/base/wire/frame"
+	"farm/internal/program/protocol"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

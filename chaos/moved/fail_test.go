@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/testcells"
-	"farm/internal/dev/tier"
+	ns "farm/internal/namespace"
+	"farm/internal/namespace/live"
+	"farm/internal/testutil/testcells"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
-	ns "farm/namespace"
-	"farm/namespace/live"
 	"farm/tasks"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

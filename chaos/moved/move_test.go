@@ -19,11 +19,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/dev/testcells"
-	"farm/internal/dev/tier"
+	ns "farm/internal/namespace"
+	"farm/internal/namespace/live"
+	"farm/internal/testutil/testcells"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
-	ns "farm/namespace"
-	"farm/namespace/live"
 	"farm/tasks"
 )
 

@@ -18,8 +18,8 @@ import (
 	"testing"
 
 	"farm/chaos"
-	"farm/internal/dev/mutate"
-	"farm/internal/dev/tier"
+	"farm/chaos/internal/mutate"
+	"farm/internal/testutil/tier"
 )
 
 // root is the folder of the checkout.
@@ -70,7 +70,9 @@ func (s simulation) isGenerated() bool {
 }
 
 // transcript returns the path of the transcript in the checkout.
-func (s simulation) transcript() string { return path.Join("chaos/sim/testdata", s.histories) }
+func (s simulation) transcript() string {
+	return path.Join("replica/internal/sim/testdata", s.histories)
+}
 
 // TestMutationsApply checks that each mutation fits the source, and causes no type error.
 func TestMutationsApply(t *testing.T) {

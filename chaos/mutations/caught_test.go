@@ -10,10 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
-	"farm/chaos/sim"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 const (
@@ -70,13 +68,15 @@ func build(t *testing.T, folder string, flags []string) string {
 	return program
 }
 
+// simulator is the folder of the command that runs simulations.
+const simulator = "replica/internal/sim/simulate"
+
 func (s simulation) catch(t *testing.T, flags []string) {
 	args := []string{s.transcript()}
 	if s.isGenerated() {
-		args = []string{"-seed=1", fmt.Sprint("-histories=", maxHistories), "-seconds=3600", "-shrink=0",
-			fmt.Sprint("-objects=", s.histories == objects), fmt.Sprint("-steps=", s.histories == steps), fmt.Sprint("-pipelines=", s.histories == pipelines)}
+		args = s.search(1, maxHistories)
 	}
-	out, failed := run(t, build(t, "chaos/sim/simulate", flags), args...)
+	out, failed := run(t, build(t, simulator, flags), args...)
 	violation := regexp.MustCompile(`(?m)^(?:#|[0-9]\S*s) +((?:` + s.checks + `): .*)`).FindStringSubmatch(out)
 	if !failed || violation == nil {
 		t.Fatalf("no check %q has caught the fault:\n%s", s.checks, out)
@@ -90,15 +90,21 @@ func (s simulation) catch(t *testing.T, flags []string) {
 // checkWithoutFault repeats the failed history with the real code. A history that fails there too says
 // nothing about the mutation.
 func (s simulation) checkWithoutFault(t *testing.T, report string) {
-	search := sim.Search{Limit: 1, For: time.Hour, Objects: s.histories == objects, Steps: s.histories == steps, Pipelines: s.histories == pipelines}
+	var seed uint64
 	_, verdict, _ := strings.Cut(report, "the history of seed ")
-	if _, err := fmt.Sscan(verdict, &search.Seed); err != nil {
+	if _, err := fmt.Sscan(verdict, &seed); err != nil {
 		t.Fatalf("the report names no seed: %v\n%s", err, report)
 	}
-	t.Log("seed:", search.Seed)
-	if err := search.Run().Err; err != nil {
-		t.Errorf("the history also fails without the fault: %v", err)
+	t.Log("seed:", seed)
+	if out, failed := run(t, build(t, simulator, nil), s.search(seed, 1)...); failed {
+		t.Errorf("the history also fails without the fault:\n%s", out)
 	}
+}
+
+// search returns the arguments with which the simulator runs a number of generated histories.
+func (s simulation) search(firstSeed uint64, histories int) []string {
+	return []string{fmt.Sprint("-seed=", firstSeed), fmt.Sprint("-histories=", histories), "-seconds=3600", "-shrink=0",
+		fmt.Sprint("-objects=", s.histories == objects), fmt.Sprint("-steps=", s.histories == steps), fmt.Sprint("-pipelines=", s.histories == pipelines)}
 }
 
 func (c test) catch(t *testing.T, flags []string) {

@@ -1,6 +1,6 @@
 package mutations
 
-import "farm/internal/dev/mutate"
+import "farm/chaos/internal/mutate"
 
 // promise is a promise of farm with the faults that break it.
 type promise struct {
@@ -58,10 +58,10 @@ var promises = []promise{
 		{"unsynced-chunk", "a chunk gets its name before its bytes are on disk", test{"internal/chunk/chunkdir", "TestChunksSurviveEveryCrash"}, []edit{
 			{"internal/chunk/chunkdir/chunkdir.go", "f.Sync(), f.Close())", "f.Close())"},
 		}},
-		{"hasty-drain", "a worker that drains drops the finished rounds of a loop", test{"chaos/sim", "TestPlannedEndsCostNoFinishedRound"}, []edit{
-			{"internal/run/agent/attempts/drain.go", "return a.draft > 0 && !t.DropsDrafts", "return false"},
+		{"hasty-drain", "a worker that drains drops the finished rounds of a loop", test{"replica/internal/sim", "TestPlannedEndsCostNoFinishedRound"}, []edit{
+			{"internal/agent/attempts/drain.go", "return a.draft > 0 && !t.DropsDrafts", "return false"},
 		}},
-		{"stale-failure", "a loop that has failed shows its last store", test{"chaos/sim", "TestFailureShowsTheRoundBefore"}, []edit{
+		{"stale-failure", "a loop that has failed shows its last store", test{"replica/internal/sim", "TestFailureShowsTheRoundBefore"}, []edit{
 			{"scheduler/steps_stretch_failure.go", "c.last, c.setbacks = x.round-1, 0", "c.last, c.setbacks = x.done, 0"},
 		}},
 		{"early-ack", "farm acknowledges a task before its commit", scenario{name: "partitions", report: "durable"}, []edit{
@@ -76,13 +76,13 @@ var promises = []promise{
 			{"scheduler/steps_stretch_store.go", "s.retention.observer.Reported(t, c)",
 				"s.steps.takeStaged(x, x.positions[t.Namespace], s.blobs.chunks, func(c *Delta) { s.change(s.namespaces.get(t.Namespace), t, c) })"},
 		}},
-		{"early-effect", "a timer begins before the store of its round", test{"chaos/sim", "TestEffectsRepeatNoCall"}, []edit{
+		{"early-effect", "a timer begins before the store of its round", test{"replica/internal/sim", "TestEffectsRepeatNoCall"}, []edit{
 			{"scheduler/steps_stretch_effects.go", "return at.level >= defaultStretches && (followsOthers", "return false && (followsOthers"},
 		}},
 		{"zombie", "a replaced attempt goes on, and its changes commit", scenario{name: "zombies", report: "exactly once"}, []edit{
 			acceptAnyAttempt,
 			{"scheduler/task_attempt.go", "n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion)", "n.tasks[0] != t)"},
-			{"replica/leases/leases.go", `x.revoke(a.Task, a.Number, "")`, "_ = a"},
+			{"replica/internal/leases/leases.go", `x.revoke(a.Task, a.Number, "")`, "_ = a"},
 		}},
 	}},
 	{"transactional", []mutation{
@@ -93,8 +93,8 @@ var promises = []promise{
 			{"scheduler/task_attempt.go", "f := decodeFailure(c.Cause)",
 				"for _, x := range c.Submits {\nif s.Task(x.ID) == nil {\ns.createTask(x, t, t.By)\n}\n}\nf := decodeFailure(c.Cause)"},
 		}},
-		{"failed-write", "the writes of a failed cell stay in memory", test{"namespace/value/internal/track", "TestGeneratedHistories"}, []edit{
-			{"namespace/value/internal/track/tracker.go", "if len(r.patch) > 0 ||", "if false ||"},
+		{"failed-write", "the writes of a failed cell stay in memory", test{"internal/value/internal/track", "TestGeneratedHistories"}, []edit{
+			{"internal/value/internal/track/tracker.go", "if len(r.patch) > 0 ||", "if false ||"},
 		}},
 	}},
 	{"serial namespaces, parallel farm", []mutation{
@@ -109,22 +109,22 @@ var promises = []promise{
 		}},
 	}},
 	{"faithful restore", []mutation{
-		{"split-pointer", "a pointer into an object gets a copy of its target", test{"namespace/value/internal/codec", "TestRandomGraphs"}, []edit{
-			{"namespace/value/internal/codec/region.go", "!r.isInner &&", ""},
+		{"split-pointer", "a pointer into an object gets a copy of its target", test{"internal/value/internal/codec", "TestRandomGraphs"}, []edit{
+			{"internal/value/internal/codec/region.go", "!r.isInner &&", ""},
 		}},
-		{"missed-write", "a write to a large object is not stored", test{"namespace/value/internal/track", "TestGeneratedHistories"}, []edit{
-			{"namespace/value/internal/track/patcher.go", "h.take() != x.sum", "h.take() != x.sum && false"},
+		{"missed-write", "a write to a large object is not stored", test{"internal/value/internal/track", "TestGeneratedHistories"}, []edit{
+			{"internal/value/internal/track/patcher.go", "h.take() != x.sum", "h.take() != x.sum && false"},
 		}},
 		{"removed-item", "a worker keeps an item that was removed elsewhere", simulation{tasks, "once|serial"}, []edit{
-			{"replica/leases/leases.go", " && have >= n.Cleared", ""},
+			{"replica/internal/leases/leases.go", " && have >= n.Cleared", ""},
 		}},
 	}},
 	{"linearizable reads", []mutation{
-		{"no-quorum", "a read does not wait for a majority", test{"replica/consensus", "TestReadBarrierWithoutMajority"}, []edit{
-			{"replica/consensus/reads.go", "batch := r.reads.joinNextRound()", "if true {\nreturn nil\n}\nbatch := r.reads.joinNextRound()"},
+		{"no-quorum", "a read does not wait for a majority", test{"replica/internal/consensus", "TestReadBarrierWithoutMajority"}, []edit{
+			{"replica/internal/consensus/reads.go", "batch := r.reads.joinNextRound()", "if true {\nreturn nil\n}\nbatch := r.reads.joinNextRound()"},
 		}},
-		{"old-term", "a busy follower confirms a deposed leader", test{"replica/consensus", "TestBusyFollowerConfirmsOnlyItsTerm"}, []edit{
-			{"replica/consensus/busy.go", "req.Term != in.term()", "req.Term > in.term()"},
+		{"old-term", "a busy follower confirms a deposed leader", test{"replica/internal/consensus", "TestBusyFollowerConfirmsOnlyItsTerm"}, []edit{
+			{"replica/internal/consensus/busy.go", "req.Term != in.term()", "req.Term > in.term()"},
 		}},
 		{"stale-read", "a node reads without a check that it still leads", scenario{name: "pauses", report: "linearizable", minutes: 1}, []edit{
 			{"replica/internal/route/router.go", "if err := n.store.Log.ReadBarrier(ctx); err != nil {", "if err := ctx.Err(); err != nil {"},
@@ -175,7 +175,7 @@ var promises = []promise{
 			{"scheduler/job.go", "\tcase j.Fold == \"\":", "\tcase j.Fold == \"\" || t.Attempt > 1:"},
 		}},
 		{"placed-messages", "the placement of a loop changes the order of its messages", simulation{steps, "stretch"}, []edit{
-			{"internal/run/agent/attempts/sprintwave.go", "cmp.Compare(a[0].From, b[0].From)", "0"},
+			{"internal/agent/attempts/sprintwave.go", "cmp.Compare(a[0].From, b[0].From)", "0"},
 		}},
 		{"stale-product", "a stage reuses a result although its earlier product has changed", simulation{pipelines, "stage"}, []edit{
 			{"scheduler/pipeline_wait.go", "found.sum = x.hashAfter(found.sum)", "_ = x.hashAfter(found.sum)"},

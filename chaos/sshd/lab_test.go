@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

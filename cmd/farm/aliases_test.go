@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 // The short names of verbs work, and the help does not show them.

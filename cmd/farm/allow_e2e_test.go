@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
-	"farm/internal/run/sandbox"
+	"farm/internal/sandbox"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"farm/internal/dev/till"
+	"farm/internal/testutil/till"
 	"farm/tasks"
 )
 

@@ -10,15 +10,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
-	"farm/cmd/farm/internal/node"
-	"farm/cmd/farm/internal/work"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/node"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/namespace"
 	"farm/internal/work/bug"
 	"farm/internal/work/engines"
 	"farm/localfarm"
-	"farm/namespace"
 	"farm/replica"
 	"farm/tasks"
 )

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/internal/namespace"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
-	"farm/namespace"
 	"farm/replica"
 	"farm/tasks"
 )

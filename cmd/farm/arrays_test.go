@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // farm reads the files of NumPy, and writes the bytes that NumPy would write. The script has all cases.

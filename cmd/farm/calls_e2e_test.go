@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
-	"farm/internal/dev/till"
+	"farm/internal/testutil/tier"
+	"farm/internal/testutil/till"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -97,7 +97,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 	s.client, err = tasks.Options{Token: s.nodes.Token(), Timeout: 2 * time.Minute}.Dial(t.Context(), s.nodes.Addrs()...)
 	s.must(err)
 	defer s.client.Close()
-	program, err := s.client.Build(t.Context(), "../../internal/dev/till", tasks.BuildOptions{})
+	program, err := s.client.Build(t.Context(), "../../internal/testutil/till", tasks.BuildOptions{})
 	s.must(err)
 	_, err = s.client.Deploy(t.Context(), tasks.Deployment{Pattern: "till-*", Program: program})
 	s.must(err)

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 const programWithParts = `package parts

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/cmd/farm/internal/completion"
-	"farm/cmd/farm/internal/connect"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/cli/completion"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 // TestCronAddTakesOptions checks that "farm cron add" and "farm submit" create the same

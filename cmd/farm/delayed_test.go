@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks/taskstest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // An HTTP client with one address and no retries counts correctly while nodes die.

@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks/taskstest"
 )
 

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/cmd/farm/internal/front/view"
+	"farm/cmd/farm/internal/view"
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/manual"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/cli/manual"
+	"farm/internal/testutil/tier"
 )
 
 func TestExampleWritesTheFilesThatItNeeds(t *testing.T) {

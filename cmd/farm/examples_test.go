@@ -11,11 +11,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/api"
-	"farm/cmd/farm/internal/front/console"
-	"farm/cmd/farm/internal/manual"
-	"farm/internal/dev/tier"
-	"farm/namespace"
+	"farm/cmd/farm/internal/cli/manual"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/api"
+	"farm/internal/namespace"
+	"farm/internal/testutil/tier"
 )
 
 // allCommands returns the commands that can follow "farm".

@@ -18,13 +18,13 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/base/text"
+	"farm/internal/value"
 	"farm/internal/work/feature"
-	"farm/namespace/value"
 	"farm/tasks"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // A fold whose variables another map has used gives an error instead of a wrong total.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // groupUse is a command line with a group of namespaces, and its outcome.

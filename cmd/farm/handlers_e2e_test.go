@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/conform"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
-	"farm/tasks/taskstest/conform"
 )
 
 // handlersEnv makes the test binary a user's worker. Its value is the address of the farm.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/front/console"
-	"farm/cmd/farm/internal/manual"
+	"farm/cmd/farm/internal/cli/manual"
+	"farm/cmd/farm/internal/view/console"
 )
 
 // init replaces the help of the library. The library still decides when to show help, and for which command.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/front/console"
-	"farm/cmd/farm/internal/manual"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/manual"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/testutil/tier"
 )
 
 const (

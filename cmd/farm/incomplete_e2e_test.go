@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

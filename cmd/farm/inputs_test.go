@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // enterFolder creates files in a new folder and makes it the current one.

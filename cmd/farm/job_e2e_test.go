@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/cmd/farm/internal/front/view"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

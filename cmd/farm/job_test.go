@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 func TestJobCommands(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

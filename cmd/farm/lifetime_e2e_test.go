@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

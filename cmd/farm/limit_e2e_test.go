@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // testLimit runs commands that fail if another one of their job runs.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/front/console"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

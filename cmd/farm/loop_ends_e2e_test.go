@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // endingLoop is a loop that would store only after an hour, on a worker that is no node.

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/dev/released"
-	"farm/internal/dev/tier"
+	"farm/internal/released"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // coinCell passes coins around a ring, and notes the rounds in which it sees another rate.

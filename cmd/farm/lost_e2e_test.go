@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk/transfer"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // writeNoise writes a JSON string of several chunks, and returns it.

@@ -19,12 +19,12 @@ import (
 	"syscall"
 
 	"farm/chaos"
-	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/front/console"
-	"farm/cmd/farm/internal/node"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/node"
+	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/sys/gcpace"
-	"farm/worker"
+	"farm/internal/worker"
 )
 
 func main() {

@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/internal/work/bug"
-	"farm/worker"
+	"farm/internal/worker"
 )
 
 // farmEnv makes the test binary run as farm, so that tests can start real nodes without a

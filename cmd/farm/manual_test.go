@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/manual"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/manual"
+	"farm/internal/testutil/tier"
 )
 
 // The tests in tools/dist format the page with man.

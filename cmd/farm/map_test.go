@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 func TestMapCommand(t *testing.T) {

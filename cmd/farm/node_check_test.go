@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 func TestNodeCheck(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/base/sys/failpoint"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // runningNode is a "farm node" process.

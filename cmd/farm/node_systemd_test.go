@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // fakeSystemd sets NOTIFY_SOCKET. The function that it returns waits for a message with a prefix.

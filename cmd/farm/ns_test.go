@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/tier"
-	"farm/namespace"
+	"farm/internal/api"
+	"farm/internal/namespace"
+	"farm/internal/testutil/tier"
 )
 
 func TestVariables(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/feature"
 	"farm/tasks"
 )

@@ -21,9 +21,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/dashboard"
-	"farm/internal/dev/tier"
-	"farm/internal/taskopts"
+	"farm/cmd/farm/internal/dashboard"
+	"farm/internal/testutil/tier"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 

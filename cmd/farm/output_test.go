@@ -10,10 +10,10 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/api"
-	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/front/console"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 // brokenWriter returns an error after capacity bytes, as a file does.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 // shell runs a script in which farm is this command. A pipe fails if any of its commands does.

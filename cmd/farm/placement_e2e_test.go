@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // The test follows docs/resources.md.

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

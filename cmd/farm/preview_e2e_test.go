@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/front/console"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/testutil/tier"
 )
 
 // columnNames returns different names with the signs that JSON tags and tables treat specially.

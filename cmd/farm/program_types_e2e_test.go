@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 const typedProgram = `package typed

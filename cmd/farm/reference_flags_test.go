@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/cmd/farm/internal/manual"
+	"farm/cmd/farm/internal/cli/manual"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"farm/internal/base/sys/clock"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -14,9 +14,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
 	"farm/internal/tables/tablefile"
+	_ "farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 )
 
 const sameValue = "func F(v any) any { return v }"

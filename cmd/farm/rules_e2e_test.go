@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

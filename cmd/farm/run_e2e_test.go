@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // commandFarm is a farm that runs commands, and the folder of its user.

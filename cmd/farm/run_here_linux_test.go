@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"farm/internal/command/here"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 func TestScatterAndGatherCommands(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"farm/internal/base/sys/clock"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // growthScript has a collector, a parameter without an ID, a loop from standard input, and a last step. "@"

@@ -14,7 +14,7 @@ import (
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/cli/cmdline"
 )
 
 // sameSignalWithin is the time in which further signals count as copies of the first one. The

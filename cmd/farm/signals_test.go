@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/cli/cmdline"
 )
 
 func TestCopyOfASignalLetsTheCommandCleanUp(t *testing.T) {

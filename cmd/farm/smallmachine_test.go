@@ -4,7 +4,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"farm/internal/resources/offer"
+	"farm/internal/work/resources/offer"
 )
 
 // A node that a test starts with GOMEMLIMIT takes its machine to be just large enough for that heap. So tests of refusals need

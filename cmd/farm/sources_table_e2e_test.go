@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/dev/till"
+	"farm/internal/testutil/till"
 	"farm/internal/work/kinds"
 	"farm/internal/work/source"
 	"farm/tasks"

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 func TestStatus(t *testing.T) {

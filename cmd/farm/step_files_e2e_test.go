@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // In every tenth round, the part of the first strip and each of the messages to it write files.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/dev/tier"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/rerun"
 )
 

@@ -26,7 +26,7 @@ import (
 
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

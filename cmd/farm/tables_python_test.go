@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // tableFunctions is a cell whose results have many types.

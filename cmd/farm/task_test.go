@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/tier"
 )
 
 // TestParkedTasks checks "farm task retry" and "farm task remove", for single tasks and for

@@ -10,8 +10,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/taskopts"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 

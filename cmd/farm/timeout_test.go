@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/cmd/farm/internal/front/console"
-	"farm/internal/dev/faketime"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 )
 
 // A command whose --timeout is over ends with exit code 3 and names the operation for which

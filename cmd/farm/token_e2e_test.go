@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // A colleague's endless input has the only slot, so the log stands still while the others wait.

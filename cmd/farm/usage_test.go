@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/tier"
+	"farm/internal/api"
+	"farm/internal/testutil/tier"
 )
 
 func TestShowUsage(t *testing.T) {

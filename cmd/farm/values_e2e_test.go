@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // TestValuesOnARealFarm checks that data enters and leaves farm complete and unchanged:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/internal/base/zones"
 	"farm/internal/work/feature"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/base/zones"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/feature"
 )
 

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/bug"
 	"farm/localfarm"
 	"farm/scheduler"

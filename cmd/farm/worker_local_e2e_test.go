@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 func TestWorkerFindsFarmDev(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // The node has a database in which Vancouver has the rules of Tokyo. Its cells and schedules must use

@@ -14,7 +14,7 @@ import (
 
 	"farm/examples/accounts/bank"
 	"farm/examples/internal/site"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // version is a variant of package bank. Its fee shows which code has answered a call or run a timer.

@@ -18,7 +18,7 @@ import (
 	"farm/examples/internal/site"
 	"farm/examples/tickets/office"
 	"farm/examples/tickets/provider"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // prices has the price of each version, which shows the code that has reserved a seat. The last version is a rollback.

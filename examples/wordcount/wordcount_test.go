@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // The functions that farm runs give the same answer as the independent plain program.

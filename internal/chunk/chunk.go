@@ -12,7 +12,7 @@ import (
 	"iter"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Sizes of the chunks of Cut, in bytes. The content determines the end of a chunk: on average 128 KiB

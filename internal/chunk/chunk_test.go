@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 func random(n int, seed uint64) []byte {

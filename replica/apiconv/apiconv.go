@@ -7,7 +7,7 @@
 package apiconv
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

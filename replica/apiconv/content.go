@@ -11,10 +11,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/taskopts"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/taskopts/batches"
 	"farm/internal/work/wording"
 	"farm/scheduler"
 )

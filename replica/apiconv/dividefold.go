@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
+	"farm/internal/work/taskopts/batches"
 	"farm/scheduler"
 )
 

@@ -3,7 +3,7 @@ package apiconv
 import (
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/engines"
 	"farm/internal/work/kinds"
 	"farm/scheduler"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/named"
 	"farm/scheduler"
 )

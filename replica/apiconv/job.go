@@ -9,11 +9,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
+	"farm/internal/api/bulk"
 	"farm/internal/base/text"
-	"farm/internal/resources"
-	"farm/internal/taskopts/batches"
-	"farm/internal/wire/bulk"
+	"farm/internal/work/resources"
+	"farm/internal/work/taskopts/batches"
 	"farm/scheduler"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
+	"farm/internal/base/wire"
 	"farm/internal/chunk/transfer"
-	"farm/internal/dev/seeds"
-	"farm/internal/wire"
+	"farm/internal/testutil/seeds"
 	"farm/scheduler"
 )
 

@@ -3,7 +3,7 @@ package apiconv
 import (
 	"testing"
 
-	"farm/internal/taskopts"
+	"farm/internal/work/taskopts"
 	"farm/scheduler"
 )
 

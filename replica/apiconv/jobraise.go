@@ -3,9 +3,9 @@ package apiconv
 import (
 	"time"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
 	"farm/scheduler"
 )
 

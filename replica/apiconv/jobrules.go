@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/work/names"
 	"farm/internal/work/wording"

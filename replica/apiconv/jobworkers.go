@@ -1,8 +1,8 @@
 package apiconv
 
 import (
-	"farm/api"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
+	"farm/internal/work/taskopts/batches"
 	"farm/scheduler"
 )
 

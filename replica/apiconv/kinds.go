@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/argv"
 	"farm/internal/command/here"
 	"farm/internal/work/kinds"

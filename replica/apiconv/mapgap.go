@@ -3,7 +3,7 @@ package apiconv
 import (
 	"strconv"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

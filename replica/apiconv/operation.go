@@ -6,11 +6,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/here"
-	"farm/internal/nsimport"
 	"farm/internal/work/group"
 	"farm/internal/work/kinds"
+	"farm/internal/work/nsimport"
 	"farm/scheduler"
 )
 

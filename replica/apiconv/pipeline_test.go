@@ -12,9 +12,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/dev/seeds"
-	"farm/internal/wire"
+	"farm/internal/api"
+	"farm/internal/base/wire"
+	"farm/internal/testutil/seeds"
 	"farm/scheduler"
 )
 

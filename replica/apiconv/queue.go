@@ -1,7 +1,7 @@
 package apiconv
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

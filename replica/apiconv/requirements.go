@@ -1,8 +1,8 @@
 package apiconv
 
 import (
-	"farm/api"
-	"farm/internal/resources"
+	"farm/internal/api"
+	"farm/internal/work/resources"
 	"farm/scheduler"
 )
 

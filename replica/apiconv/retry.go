@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/cron"
 	"farm/scheduler"
 )

@@ -6,7 +6,7 @@ import (
 	gotoken "go/token"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
 	"farm/scheduler"
 )

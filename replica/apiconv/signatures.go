@@ -1,8 +1,8 @@
 package apiconv
 
 import (
-	"farm/api"
-	"farm/internal/run/program/deploycheck"
+	"farm/internal/api"
+	"farm/internal/program/deploycheck"
 	"farm/scheduler"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
+	"farm/internal/work/taskopts"
 	"farm/scheduler"
 )
 

@@ -8,13 +8,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
+	"farm/internal/api/bulk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/resources"
-	"farm/internal/wire/bulk"
 	"farm/internal/work/caution"
 	"farm/internal/work/kinds"
 	"farm/internal/work/remark"
+	"farm/internal/work/resources"
 	"farm/internal/work/wording"
 	"farm/scheduler"
 )

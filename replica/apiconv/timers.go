@@ -3,7 +3,7 @@ package apiconv
 import (
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

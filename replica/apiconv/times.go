@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // ShiftTimes converts the times in an answer from log time to calendar time. Schedules, tokens

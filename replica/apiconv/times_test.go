@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // shifted lists the fields that hold log times. ShiftTimes converts them.

@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/transfer"
-	"farm/internal/nsimport"
+	"farm/internal/work/nsimport"
 	"farm/scheduler"
 )
 

@@ -3,8 +3,8 @@ package apiconv
 import (
 	"time"
 
-	"farm/api"
-	"farm/internal/resources"
+	"farm/internal/api"
+	"farm/internal/work/resources"
 	"farm/scheduler"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/dev/seeds"
+	"farm/internal/api"
+	"farm/internal/testutil/seeds"
 	"farm/scheduler"
 )
 

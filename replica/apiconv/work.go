@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts/batches"
 	"farm/scheduler"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/seeds"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
+	"farm/internal/testutil/seeds"
+	"farm/internal/work/taskopts/batches"
 	"farm/scheduler"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/logtypes"

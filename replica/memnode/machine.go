@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"farm/fsm/overlay"
 	"farm/internal/chunk"
-	"farm/internal/run/overlay"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )

@@ -15,7 +15,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/wire"
+	"farm/internal/api"
+	"farm/internal/base/wire"
 	"farm/internal/work/caution"
 	"farm/internal/work/trouble"
 	"farm/scheduler"

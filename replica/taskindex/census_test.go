@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

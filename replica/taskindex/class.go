@@ -4,7 +4,7 @@ import (
 	"hash/maphash"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 	"farm/internal/work/source"
 	"farm/internal/work/wording"

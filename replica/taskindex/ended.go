@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

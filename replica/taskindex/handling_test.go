@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

@@ -1,7 +1,7 @@
 package taskindex
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/source"
 	"farm/scheduler"
 )

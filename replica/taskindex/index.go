@@ -19,7 +19,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

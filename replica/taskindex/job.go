@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/names"
 	"farm/internal/work/waiting"
 	"farm/scheduler"

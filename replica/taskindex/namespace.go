@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/work/group"
 	"farm/internal/work/kinds"

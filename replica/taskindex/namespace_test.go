@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )

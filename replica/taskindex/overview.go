@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/source"
 	"farm/internal/work/waiting"
 	"farm/replica/apiconv"

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

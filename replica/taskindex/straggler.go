@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/replica/apiconv"
 	"farm/scheduler"

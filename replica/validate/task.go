@@ -8,10 +8,10 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
-	"farm/internal/resources"
-	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
+	"farm/internal/work/resources"
+	"farm/internal/work/taskopts"
 	"farm/scheduler"
 )
 

@@ -11,9 +11,9 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/names"
-	"farm/replica/leases"
+	"farm/replica/internal/leases"
 	"farm/scheduler"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 	"farm/scheduler"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/tables/npy"
 	"farm/internal/tables/tablefile"
-	"farm/namespace/value"
+	"farm/internal/value"
 	"farm/tasks"
 )
 

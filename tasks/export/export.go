@@ -25,7 +25,7 @@ import (
 	"farm/internal/tables/npy"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
-	"farm/namespace/value"
+	"farm/internal/value"
 	"farm/tasks"
 )
 

@@ -12,7 +12,7 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
-	"farm/namespace/value"
+	"farm/internal/value"
 	"farm/tasks"
 )
 

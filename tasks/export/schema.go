@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"farm/internal/tables/records"
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 // rowSchema returns the schema of the rows of a table.

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/dev/faketime"
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/faketime"
+	"farm/internal/testutil/seeds"
 	"farm/replica"
 	"farm/tasks"
 	"farm/tasks/internal/timeskip"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/internal/work/remark"
 	"farm/tasks"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/internal/work/remark"
 	"farm/tasks"
 	"farm/tasks/taskstest"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm/internal/command/here"
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
-	"farm/internal/wire/bulk"
+	"farm/internal/api/bulk"
 )
 
 // buffers has more sizes than gRPC's own pool, which clears 1 MiB for each message of more than 32 KiB.

@@ -3,7 +3,7 @@ package text
 import (
 	"unicode/utf8"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // TaskError returns the wire form of a task's error. A message that is not valid UTF-8

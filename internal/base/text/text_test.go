@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 const latin1 = "M\xfcller"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // newDatabase returns a folder in which America/Vancouver has the rules of Tokyo.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 func packed(t *testing.T, scan func(...Source) (*List, error), dir string) []byte {

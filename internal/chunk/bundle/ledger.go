@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"farm/internal/base/sys/usercache"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The ledger in the user's cache folder lists the files that an OutDir may replace: those that farm has written, and

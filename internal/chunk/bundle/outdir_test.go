@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 func openOut(t testing.TB, dir string) *OutDir {

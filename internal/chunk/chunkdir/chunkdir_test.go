@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"farm/internal/chunk"
-	"farm/internal/dev/diskreplay"
+	"farm/internal/testutil/diskreplay"
 )
 
 func chunkOf(text string) chunk.Chunk {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"path/filepath"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"

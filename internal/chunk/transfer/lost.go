@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 )
 

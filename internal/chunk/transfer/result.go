@@ -7,10 +7,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/command/argv"
-	"farm/internal/taskopts/batches"
+	"farm/internal/work/taskopts/batches"
 )
 
 // CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one. The chunks share memory with its

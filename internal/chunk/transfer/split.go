@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 )
 

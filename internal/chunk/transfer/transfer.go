@@ -18,12 +18,12 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 
-	"farm/api"
+	"farm/internal/api"
+	"farm/internal/api/bulk"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/wire/bulk"
 )
 
 // Limits of a message. Both sides enforce them.

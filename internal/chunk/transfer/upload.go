@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 )
 

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // This file is the worker's side: it checks the folder, and locks an input.

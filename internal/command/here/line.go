@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Two jobs must not run the same command line in one folder at once, because both would write the same files. The inputs of one job

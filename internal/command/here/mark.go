@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // This file is the client's side: it creates and removes marks.

@@ -3,7 +3,7 @@ package here
 import (
 	"golang.org/x/sys/unix"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // These are F_OFD_SETLK and F_OFD_GETLK.

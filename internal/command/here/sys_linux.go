@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 const setLock, getLock = unix.F_OFD_SETLK, unix.F_OFD_GETLK

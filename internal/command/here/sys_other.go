@@ -6,7 +6,7 @@ import (
 	"errors"
 	"os"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 const openSafely = 0

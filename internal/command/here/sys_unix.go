@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // openSafely has the flags with which a path of a stranger cannot lead through a link, or block.

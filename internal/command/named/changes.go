@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // A command can read any file that was there when it ran. So a new content in such a file, or its removal, is a change that may

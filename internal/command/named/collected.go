@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // In "cat {} >>all.csv", each input changes the file after the end of the earlier ones. That is no reason to run them again. So

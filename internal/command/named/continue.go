@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // A job that is continued keeps the results that it has. So their files must be as the runs have left them, except for

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/shell"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Each word of a command line can be a name, so "tool --key $KEY $DATA/a" names two files whose paths

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // No path has a value or a piece of it, but a client with the same variables finds the real files again.

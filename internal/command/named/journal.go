@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/usercache"
 )
 

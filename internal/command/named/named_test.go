@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/shell"
 )
 

@@ -9,7 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/shell"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/stack"
 	"farm/internal/command/shell"
 )

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // The client looks at the files of an input when it submits it. An earlier input of the same job can still change them then, as

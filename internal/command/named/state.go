@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/datafolder"
 	"farm/internal/command/here"
 	"farm/internal/command/shell"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/shell"
 )
 

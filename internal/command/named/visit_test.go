@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // replay carries out some events, and returns what each job says. "run LINE" and "detach LINE" are jobs that compute the inputs

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"farm/internal/command/argv"
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 func expandLine(l Line, input any) ([]string, error) {

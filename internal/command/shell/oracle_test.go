@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 // These tests compare a script under farm with the same script under bash alone, in which the input is written out. No stage of

@@ -13,8 +13,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
 	"farm/internal/tables/records"
+	_ "farm/internal/testutil/seeds"
 )
 
 func valuesOf(a *Axis) (values []string) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 // Package time writes dates in one order. With this order, each format gives the dates back, whatever the rows show.

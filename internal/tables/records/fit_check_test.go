@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/dev/seeds"
 	"farm/internal/tables/codecs"
+	"farm/internal/testutil/seeds"
 )
 
 const checkedRow = "struct{ID int; Name string `json:\",omitempty\"`; UnitPrice *float64; Values []float64; In *struct{N int}; By map[string]bool; At *time.Time; Any any}"

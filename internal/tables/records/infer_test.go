@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 func TestInferredTypes(t *testing.T) {

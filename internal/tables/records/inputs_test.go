@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
-	"farm/namespace/value"
+	"farm/internal/testutil/seeds"
+	"farm/internal/value"
 )
 
 // fitInputs converts inputs as a client does, with a type that has passed through its encoding.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 func rules(t *testing.T, rule string) RowRules {

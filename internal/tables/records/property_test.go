@@ -21,8 +21,8 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
 	"farm/internal/tables/codecs"
+	_ "farm/internal/testutil/seeds"
 )
 
 // outcome is everything that a user sees of a file.

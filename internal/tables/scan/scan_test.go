@@ -14,9 +14,9 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"farm/internal/dev/seeds"
 	"farm/internal/tables/codecs"
 	"farm/internal/tables/scan"
+	"farm/internal/testutil/seeds"
 )
 
 func open(t testing.TB, in io.Reader) *scan.Text {

@@ -18,9 +18,9 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
-	"farm/internal/dev/tier"
 	"farm/internal/tables/records"
+	_ "farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 )
 
 // parquetOf returns a file that the library writes from structs.

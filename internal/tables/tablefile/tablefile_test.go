@@ -13,9 +13,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"farm/internal/dev/tier"
 	"farm/internal/tables/codecs"
 	"farm/internal/tables/records"
+	"farm/internal/testutil/tier"
 )
 
 var formats = []records.Format{records.XLSX, records.Parquet}

@@ -14,7 +14,7 @@ import (
 	"fmt"
 	"os"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 )
 

@@ -1,5 +1,5 @@
 // Package feature has the feature levels with which this version of farm works, for the packages that do not import
-// the scheduler. A test in internal/dev/layout compares them with the scheduler's.
+// the scheduler. A test in tools/layout compares them with the scheduler's.
 package feature
 
 const (

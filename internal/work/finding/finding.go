@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // The codes of refusals. The first four are also the kinds of the errors that the tasks would have.

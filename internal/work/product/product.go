@@ -5,7 +5,7 @@ package product
 import (
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Kinds of the errors of inputs that have not run, as in api.TaskError.Kind.

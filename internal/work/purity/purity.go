@@ -17,7 +17,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/finding"
 )
 

@@ -8,8 +8,8 @@ package round
 import (
 	"slices"
 
-	"farm/internal/wire"
-	"farm/internal/wire/frame"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
 )
 
 // GroupSlots is the number of groups that a worker keeps for its stream. It is a part of the

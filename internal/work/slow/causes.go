@@ -8,7 +8,7 @@ package slow
 import (
 	"fmt"
 
-	"farm/internal/wire/changes"
+	"farm/internal/base/wire/changes"
 )
 
 // The causes of a load that a worker or the leader knows. They replace changes.Decoded.

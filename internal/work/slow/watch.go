@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
-	"farm/internal/wire/changes"
+	"farm/internal/api"
+	"farm/internal/base/wire/changes"
 )
 
 // A step repeats if the same variable has had one with the same cause shortly before, in time and in versions of its namespace.

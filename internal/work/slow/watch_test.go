@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
-	"farm/internal/wire/changes"
+	"farm/internal/api"
+	"farm/internal/base/wire/changes"
 )
 
 func stepIn(namespace, variable string, cause changes.Cause) []*api.SlowStep {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // maxLackTime is the time for which a node can lack a chunk before that is a problem.

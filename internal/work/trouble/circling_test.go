@@ -3,7 +3,7 @@ package trouble
 import (
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 func TestReturnedTasksAreStuck(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // A problem is one sentence and one command:

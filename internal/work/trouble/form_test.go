@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 func failing(o *api.Overview) func(*Facts) {

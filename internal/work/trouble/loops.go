@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // problemLosses is the number of lost stretches in a row that are a problem.

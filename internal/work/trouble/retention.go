@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // keptFailureUnits has the units of the limits of kept failures, by the names of these limits.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 func TestStalledJobIsAProblem(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Kind is a class of problems. It is the label of a metric, so the set is small and fixed.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 const now = int64(1_800_000_000 * time.Second)

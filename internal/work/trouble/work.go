@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/source"
 	"farm/internal/work/straggler"
 	"farm/internal/work/waiting"

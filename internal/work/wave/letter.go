@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"farm/internal/wire"
-	"farm/internal/wire/frame"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
 )
 
 // Sizes that a letter and an argument have without their content. They are about the memory after decoding.

@@ -9,8 +9,8 @@
 package wave
 
 import (
-	"farm/internal/wire"
-	"farm/internal/wire/frame"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
 )
 
 // Limits that the leader and the workers share.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 func blobs(texts ...string) (list [][]byte) {

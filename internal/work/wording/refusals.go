@@ -3,7 +3,7 @@ package wording
 import (
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 const uploadsFullSuffix = "try again later"

@@ -1,5 +1,5 @@
 // Package wording is the one place that reads the wording of farm's own errors. All other code decides by
-// codes, fields and types, so that a message can be reworded. internal/dev/lint enforces this.
+// codes, fields and types, so that a message can be reworded. tools/lint enforces this.
 //
 // Two kinds of text have no such data, and so their wording is a format that must stay:
 //

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
 	"farm/fsm"
+	"farm/internal/api"
 	"farm/replica/internal/background"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/errs"

@@ -9,13 +9,13 @@ import (
 	"syscall"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/slowlink"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/replica/internal/background"
 	"farm/scheduler"

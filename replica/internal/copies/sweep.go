@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/replica/internal/peers"
 	"farm/scheduler"

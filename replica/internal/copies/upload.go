@@ -12,12 +12,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/slowlink"
 	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 )

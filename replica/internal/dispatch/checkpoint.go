@@ -3,9 +3,9 @@ package dispatch
 import (
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/failpoint"
-	"farm/replica/leases"
+	"farm/replica/internal/leases"
 	"farm/scheduler"
 )
 

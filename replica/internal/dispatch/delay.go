@@ -4,9 +4,9 @@ import (
 	"runtime"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/pace"
-	"farm/replica/leases"
+	"farm/replica/internal/leases"
 	"farm/scheduler"
 )
 

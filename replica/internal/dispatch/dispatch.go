@@ -8,10 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/slow"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
+	"farm/replica/internal/leases"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/reads"
 	"farm/replica/internal/security"
@@ -19,7 +20,6 @@ import (
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
-	"farm/replica/leases"
 	"farm/scheduler"
 )
 

@@ -7,9 +7,9 @@ import (
 	"reflect"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/replica/leases"
+	"farm/replica/internal/leases"
 	"farm/scheduler"
 )
 

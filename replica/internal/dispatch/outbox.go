@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/wave"
 	"farm/replica/internal/background"
 )

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/base/net/slowlink"
 	"farm/replica/internal/background"

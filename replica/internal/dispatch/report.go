@@ -5,13 +5,13 @@ import (
 	"errors"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
+	"farm/replica/internal/leases"
 	"farm/replica/internal/values"
-	"farm/replica/leases"
 	"farm/scheduler"
 )
 

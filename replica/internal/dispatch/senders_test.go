@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/api"
-	"farm/internal/wire"
+	"farm/internal/api"
+	"farm/internal/base/wire"
 	"farm/replica/internal/background"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/security"

@@ -3,7 +3,7 @@ package dispatch
 import (
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 )
 

@@ -3,8 +3,8 @@ package dispatch
 import (
 	"testing"
 
-	"farm/api"
-	"farm/internal/wire/changes"
+	"farm/internal/api"
+	"farm/internal/base/wire/changes"
 	"farm/internal/work/kinds"
 	"farm/internal/work/slow"
 )

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"farm/internal/base/sys/durable"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/security"
 	"farm/scheduler"
 )

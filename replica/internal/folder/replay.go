@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/fsm"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/scheduler"
 )
 

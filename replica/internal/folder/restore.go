@@ -12,7 +12,7 @@ import (
 	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
 	"farm/internal/work/remark"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"

@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"farm/internal/dev/memnet"
+	"farm/internal/testutil/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

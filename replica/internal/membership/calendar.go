@@ -5,12 +5,12 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/clock"
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/logtime"
 	"farm/replica/internal/peers"
-	"farm/replica/logtime"
 	"farm/scheduler"
 )
 

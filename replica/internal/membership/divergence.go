@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
 	"farm/fsm"
+	"farm/internal/api"
 )
 
 // compareEvery is the time between two comparisons of this node's state with the other members.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
 	"farm/fsm"
+	"farm/internal/api"
 )
 
 // A node detects that its state differs from the state of the two others.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
-	"farm/replica/consensus"
+	"farm/internal/api"
 	"farm/replica/internal/background"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/store"

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/clock"
 	"farm/internal/base/sys/failpoint"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
-	"farm/replica/consensus"
+	"farm/internal/api"
 	"farm/replica/internal/background"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 	"farm/scheduler"

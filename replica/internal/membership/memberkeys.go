@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
-	"farm/replica/consensus"
+	"farm/internal/api"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
 )

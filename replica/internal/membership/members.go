@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/names"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/peers"
 )
 

@@ -11,7 +11,7 @@ import (
 	"farm/fsm"
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 )

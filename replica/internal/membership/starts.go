@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
-	"farm/replica/consensus"
+	"farm/internal/api"
 	"farm/replica/internal/background"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )

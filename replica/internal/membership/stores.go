@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 )

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 )
 
 // fakeNode knows nothing of the check.

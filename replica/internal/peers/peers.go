@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
 	"farm/replica/internal/logtypes"

@@ -4,7 +4,7 @@ package raftstore
 
 import (
 	"farm/fsm"
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/store"
 )
 

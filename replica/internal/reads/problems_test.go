@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

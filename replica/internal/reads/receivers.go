@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"farm/internal/program/schema"
-	"farm/internal/run/program/deploycheck"
+	"farm/internal/program/deploycheck"
+	"farm/internal/value/schema"
 	"farm/scheduler"
 )
 

@@ -6,10 +6,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text/plainjson"
-	"farm/internal/program/schema"
-	"farm/internal/run/program/deploycheck"
+	"farm/internal/program/deploycheck"
+	"farm/internal/value/schema"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/replica/apiconv"

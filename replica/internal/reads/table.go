@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/store"
 	"farm/scheduler"

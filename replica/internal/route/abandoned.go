@@ -3,7 +3,7 @@ package route
 import (
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // The read of an object uses a slot of a worker, so it must end when its caller leaves. A closed

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // fakeLeader records the abandoned reads of which a follower tells it.

@@ -3,7 +3,7 @@ package route
 import (
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
 	"farm/scheduler"

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // A node learns what a message of calls asks for only by decoding it, and every token can send one. Two bytes can stand

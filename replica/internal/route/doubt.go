@@ -1,7 +1,7 @@
 package route
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

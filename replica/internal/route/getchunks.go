@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/replica/internal/errs"
 )

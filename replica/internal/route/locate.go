@@ -3,7 +3,7 @@ package route
 import (
 	"context"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"
 )

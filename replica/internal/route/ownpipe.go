@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/agent/leaderstream"
+	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/leaderstream"
 	"farm/replica/internal/gate"
 )
 

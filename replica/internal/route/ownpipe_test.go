@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/internal/background"
 	"farm/replica/internal/streams"
 )

@@ -6,11 +6,11 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/agent/leaderstream"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/leaderstream"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/values"

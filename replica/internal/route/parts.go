@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/replica/internal/errs"

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/tap"
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/budget"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/security"

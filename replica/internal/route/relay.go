@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/agent/leaderstream/relay"
+	"farm/internal/api"
 	"farm/internal/base/sys/openfiles"
-	"farm/internal/leaderstream/relay"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 )

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"

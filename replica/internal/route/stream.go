@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/budget"
 	"farm/replica/internal/background"
 	"farm/replica/internal/streams"

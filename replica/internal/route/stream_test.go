@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // A reply that is too large for clients becomes an error, and the other replies arrive.

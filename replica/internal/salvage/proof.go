@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/replica/consensus"
+	"farm/replica/internal/consensus"
 	"farm/scheduler"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/run/overlay"
-	"farm/replica/consensus"
+	"farm/fsm/overlay"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/folder"
 	"farm/scheduler"
 )

@@ -10,7 +10,7 @@ import (
 	reflectionalphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/wording"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/gate"

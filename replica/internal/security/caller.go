@@ -3,7 +3,7 @@ package security
 import (
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
 )

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Farms can reuse addresses: where a node of this cluster was, a node of another cluster may

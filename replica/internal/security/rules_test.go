@@ -8,7 +8,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/reflection"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 func TestEachRequestHasARule(t *testing.T) {

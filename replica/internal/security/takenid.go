@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/wording"
 	"farm/scheduler"
 )

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"

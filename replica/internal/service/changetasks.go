@@ -1,7 +1,7 @@
 package service
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"

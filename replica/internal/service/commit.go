@@ -3,7 +3,7 @@ package service
 import (
 	"errors"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/remark"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"

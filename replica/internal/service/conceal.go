@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"

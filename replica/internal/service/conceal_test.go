@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/trouble"
 	"farm/replica/internal/route"
 	"farm/scheduler"

@@ -3,7 +3,7 @@ package service
 import (
 	"sync"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"

@@ -1,9 +1,9 @@
 package service
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/transfer"
-	"farm/namespace"
+	"farm/internal/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"

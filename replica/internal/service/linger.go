@@ -3,7 +3,7 @@ package service
 import (
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/awaited"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"

@@ -3,9 +3,9 @@ package service
 import (
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
+	"farm/internal/namespace"
 	"farm/internal/work/group"
-	"farm/namespace"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )

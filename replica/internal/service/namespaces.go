@@ -3,9 +3,9 @@ package service
 import (
 	"errors"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/transfer"
-	"farm/namespace"
+	"farm/internal/namespace"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/trouble"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
-	"farm/replica/leases"
+	"farm/replica/internal/leases"
 	"farm/scheduler"
 )
 

@@ -1,7 +1,7 @@
 package service
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/internal/reads"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"

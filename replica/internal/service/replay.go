@@ -3,7 +3,7 @@ package service
 import (
 	"cmp"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"

@@ -3,7 +3,7 @@ package service
 import (
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/budget"
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"

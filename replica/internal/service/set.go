@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/namespace"
+	"farm/internal/namespace"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/values"
 	"farm/scheduler"

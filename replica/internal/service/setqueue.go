@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
-	"farm/namespace"
+	"farm/internal/api"
+	"farm/internal/namespace"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/pace"
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"

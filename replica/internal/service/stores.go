@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/internal/route"
 	"farm/replica/internal/store"
 	"farm/scheduler"

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk/transfer"
-	"farm/namespace"
+	"farm/internal/namespace"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"

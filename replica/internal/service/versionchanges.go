@@ -3,8 +3,8 @@ package service
 import (
 	"strings"
 
-	"farm/api"
-	"farm/namespace"
+	"farm/internal/api"
+	"farm/internal/namespace"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/trouble"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )

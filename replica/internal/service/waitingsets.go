@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
-	"farm/internal/resources/offer"
+	"farm/internal/api"
+	"farm/internal/work/resources/offer"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 	"farm/scheduler"

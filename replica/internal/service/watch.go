@@ -4,7 +4,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"

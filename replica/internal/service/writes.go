@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"

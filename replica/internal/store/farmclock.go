@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/clock"
-	"farm/replica/logtime"
+	"farm/replica/internal/logtime"
 	"farm/scheduler"
 )
 

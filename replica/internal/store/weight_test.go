@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/run/overlay"
+	"farm/fsm/overlay"
 	"farm/replica/internal/logtypes"
 	"farm/scheduler"
 )

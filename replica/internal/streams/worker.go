@@ -3,7 +3,7 @@ package streams
 import (
 	"context"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Worker is the leader's side of the stream of a worker.

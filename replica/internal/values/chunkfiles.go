@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"farm/internal/chunk"
-	"farm/namespace"
+	"farm/internal/namespace"
 	"farm/scheduler"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
-	"farm/namespace"
+	"farm/internal/namespace"
 )
 
 func TestOnlyTheFirstChunkOfAVariableStaysInTheLog(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/transfer"
 	"farm/scheduler"
 )

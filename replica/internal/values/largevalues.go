@@ -12,7 +12,7 @@ import (
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/namespace"
+	"farm/internal/namespace"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )

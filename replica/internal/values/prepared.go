@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"farm/internal/chunk"
-	"farm/namespace"
+	"farm/internal/namespace"
 	"farm/scheduler"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"farm/internal/chunk"
-	"farm/namespace"
-	"farm/namespace/value"
+	"farm/internal/namespace"
+	"farm/internal/value"
 	"farm/scheduler"
 )
 

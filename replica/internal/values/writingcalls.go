@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/nsimport"
-	"farm/namespace"
+	"farm/internal/namespace"
+	"farm/internal/work/nsimport"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

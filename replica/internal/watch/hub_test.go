@@ -3,7 +3,7 @@ package watch
 import (
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/scheduler"
 )
 

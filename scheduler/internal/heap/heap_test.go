@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
+	_ "farm/internal/testutil/seeds"
 )
 
 type item struct {

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Limits of a copy. Each ledger obeys them.

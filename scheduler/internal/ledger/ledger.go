@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Limits of a ledger.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Kind is the kind of work for which an entry stands.

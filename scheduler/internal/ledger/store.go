@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // Records is the durable part of the state, as in package scheduler.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // A task can avoid workers, for example those on which it has failed. Unlike a need, that never leaves it without a

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/resources"
 	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
 	"farm/internal/work/waiting"
 )
 

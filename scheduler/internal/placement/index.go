@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // extent is what a requirement needs or a worker has, in a form that is quick to compare. It does not tell

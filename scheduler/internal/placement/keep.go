@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // A loop has no task between two waves, but it needs its slots again a moment later. So it can keep

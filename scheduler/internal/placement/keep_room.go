@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/heap"
 )
 

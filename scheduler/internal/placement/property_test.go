@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
+	_ "farm/internal/testutil/seeds"
 )
 
 const second = int64(1e9)

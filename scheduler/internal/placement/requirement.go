@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/heap"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/resources"
+	"farm/internal/work/resources"
 )
 
 // ---- the part of the model for requirements ----

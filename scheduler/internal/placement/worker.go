@@ -3,8 +3,8 @@ package placement
 import (
 	"slices"
 
-	"farm/internal/resources"
 	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
 )
 
 // Worker is the part of a worker that a Placement keeps. The owner embeds it.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 	"farm/internal/work/group"
 	"farm/scheduler"
 )

@@ -8,7 +8,7 @@ import (
 	"os"
 	"sync"
 
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Arguments returns the parcel for the encoded arguments of a method.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/command/venv"
 	"farm/internal/work/kinds"

@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/run/program/gobuild"
+	"farm/internal/api"
+	"farm/internal/program/gobuild"
 	"farm/internal/tables/records"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/program/schema"
+	"farm/internal/value/schema"
 	"farm/tasks/internal/conn"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"farm/internal/dev/tier"
-	"farm/internal/run/program/gobuild"
+	"farm/internal/program/gobuild"
+	"farm/internal/testutil/tier"
 )
 
 func TestProgramKnowsTheTypeOfItsInputs(t *testing.T) {

@@ -3,7 +3,7 @@ package cargo
 import (
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/work/kinds"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/bundle"
 )
 

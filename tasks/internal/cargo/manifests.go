@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/usercache"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"

@@ -3,7 +3,7 @@ package cargo
 import (
 	"context"
 
-	"farm/internal/run/program/gobuild"
+	"farm/internal/program/gobuild"
 )
 
 // CheckMessages is gobuild.Package.CheckMessages. It finds nothing in a program without source.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/tables/records"
 	"farm/tasks/internal/conn"
 )

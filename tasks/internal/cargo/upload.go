@@ -12,12 +12,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
-	"farm/internal/resources"
 	"farm/internal/work/names"
+	"farm/internal/work/resources"
 	"farm/tasks/internal/conn"
 )
 

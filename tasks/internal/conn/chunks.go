@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

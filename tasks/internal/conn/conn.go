@@ -24,7 +24,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/credential"
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/tasks/internal/fake"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/hosts"
-	"farm/internal/dev/faketime"
+	"farm/internal/testutil/faketime"
 	"farm/tasks/internal/fake"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"

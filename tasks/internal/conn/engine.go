@@ -1,7 +1,7 @@
 package conn
 
 import (
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/engines"
 )
 

@@ -3,7 +3,7 @@ package conn
 import (
 	"testing"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 func TestAdviceOfReleasedNodesGetsItsWarning(t *testing.T) {

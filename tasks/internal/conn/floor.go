@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/feature"
 )
 

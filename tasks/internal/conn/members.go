@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // membersQuestion returns a call that asks a node for the members and the leader.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Unanswered calls can overtake each other when the leader changes or is overloaded, but a namespace

@@ -3,7 +3,7 @@ package conn
 import (
 	"context"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // A busy node stops reading a stream that brings inputs. The calls with which a user looks at the farm or relieves it must not wait

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
 	"farm/tasks/internal/fake"
 )
 

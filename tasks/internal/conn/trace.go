@@ -3,7 +3,7 @@ package conn
 import (
 	"context"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/traceparent"
 	"farm/internal/work/rerun"
 )

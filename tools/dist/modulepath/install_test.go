@@ -137,11 +137,11 @@ func TestRenamedModuleOpensTheDataOfAllReleases(t *testing.T) {
 	testcmd.Need(t, "make")
 	source, _ := copyOfFarm(t)
 	testcmd.Run(t, source, "make", "module-path", "MODULE=example.com/team/farm")
-	if changed := testcmd.Run(t, source, "git", "status", "--short", "compat/testdata/stored"); changed != "" {
+	if changed := testcmd.Run(t, source, "git", "status", "--short", "chaos/compat/testdata/stored"); changed != "" {
 		t.Fatalf("the rename has changed the data of releases:\n%s", changed)
 	}
 	const tests = "^Test(ReleasedData|ReleasedBackups|SecuredData|Stored.*|ArchiveIsCurrent)$"
-	out := testcmd.Run(t, source, "go", "test", "-tags=slow", "-vet=off", "-v", "-timeout=30m", "-run", tests, "./compat", "./internal/run/program/runtimesrc/generate")
+	out := testcmd.Run(t, source, "go", "test", "-tags=slow", "-vet=off", "-v", "-timeout=30m", "-run", tests, "./chaos/compat", "./internal/program/runtimesrc/generate")
 	for _, name := range []string{"TestReleasedData", "TestReleasedBackups", "TestStoredWork", "TestStoredState"} {
 		testcmd.Contains(t, out, "--- PASS: "+name+" ")
 	}

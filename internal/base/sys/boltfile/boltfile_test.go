@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/dev/diskreplay"
+	"farm/internal/testutil/diskreplay"
 )
 
 // add creates a bucket in a transaction.

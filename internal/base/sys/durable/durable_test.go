@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"farm/internal/dev/diskreplay"
+	"farm/internal/testutil/diskreplay"
 )
 
 func TestWriteFile(t *testing.T) {

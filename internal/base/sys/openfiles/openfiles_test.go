@@ -5,7 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
+	_ "farm/internal/testutil/seeds"
 )
 
 func TestAllUsesFitIntoTheLimit(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 func TestGiveChangesOnlyTheSelectedFiles(t *testing.T) {

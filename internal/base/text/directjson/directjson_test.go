@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 type row = struct {

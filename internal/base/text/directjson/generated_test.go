@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/namespace/value"
+	"farm/internal/value"
 )
 
 // generator makes types and values. Values of one type often share their memory.

@@ -19,7 +19,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // generatedTypes returns the source of the structs T0, T1 and so on, with few names, so that these often collide.

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	_ "farm/internal/dev/seeds"
+	_ "farm/internal/testutil/seeds"
 )
 
 func TestValidAgreesWithTheStandardLibrary(t *testing.T) {

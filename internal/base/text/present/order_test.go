@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/testutil/seeds"
 )
 
 func TestNumericKeysHaveTheOrderOfNumbers(t *testing.T) {

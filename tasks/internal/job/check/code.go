@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/shell"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"

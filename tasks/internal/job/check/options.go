@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/argv"
 	"farm/internal/command/here"
 	"farm/internal/command/shell"

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"

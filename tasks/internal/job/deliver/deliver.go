@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/bundle"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/read"

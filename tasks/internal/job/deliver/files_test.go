@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/job/read"
 )
 

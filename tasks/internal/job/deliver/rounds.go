@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/tasks/internal/job/record"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"farm/internal/base/sys/usercache"
-	"farm/internal/wire"
+	"farm/internal/base/wire"
 )
 
 // The received files of a loop give way when the farm's disks are full. A script that repeats or extends

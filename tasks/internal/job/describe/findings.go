@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
 )
 
 // Findings has what the checks of one map have found so far. It is safe for concurrent use.

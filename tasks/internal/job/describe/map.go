@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"iter"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/cargo"
 )
 

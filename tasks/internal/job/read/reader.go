@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/remark"
 	"farm/tasks/internal/conn"

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"

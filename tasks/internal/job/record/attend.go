@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 )
 

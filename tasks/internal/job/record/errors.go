@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/names"
 	"farm/tasks/internal/conn"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 )
 

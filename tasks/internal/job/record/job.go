@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
-	"farm/internal/taskopts"
+	"farm/internal/api"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/conn"
 )
 

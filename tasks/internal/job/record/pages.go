@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
+	"farm/internal/api"
+	"farm/internal/api/bulk"
 	"farm/internal/base/sys/budget"
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
-	"farm/internal/wire/bulk"
 	"farm/tasks/internal/conn"
 )
 

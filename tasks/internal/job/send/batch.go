@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/awaited"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
+	"farm/internal/work/taskopts/batches"
 	"farm/internal/work/wording"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"

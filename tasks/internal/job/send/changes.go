@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/lookahead"
 	"farm/internal/command/argv"
 	"farm/internal/command/here"

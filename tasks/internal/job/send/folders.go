@@ -8,7 +8,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/command/argv"
 	"farm/tasks/internal/conn"

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/command/here"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"

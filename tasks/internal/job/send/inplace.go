@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"

@@ -13,11 +13,11 @@ import (
 	"syscall"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/lookahead"
 	"farm/internal/command/named"
-	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
 	"farm/internal/work/wording"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"

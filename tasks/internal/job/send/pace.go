@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"

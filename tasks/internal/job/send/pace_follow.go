@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 )
 

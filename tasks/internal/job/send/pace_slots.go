@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/net/pace"
-	"farm/internal/taskopts/batches"
+	"farm/internal/work/taskopts/batches"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 )

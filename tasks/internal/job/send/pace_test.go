@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/api"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts/batches"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"

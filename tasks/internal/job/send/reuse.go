@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/command/argv"
 	"farm/internal/command/here"

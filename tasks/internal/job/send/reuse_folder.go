@@ -9,7 +9,7 @@ import (
 	"maps"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/lookahead"
 	"farm/internal/command/named"
 	"farm/tasks/internal/conn"

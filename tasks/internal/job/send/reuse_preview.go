@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/command/here"
 	"farm/internal/work/kinds"

@@ -8,7 +8,7 @@ import (
 	"iter"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"

@@ -3,7 +3,7 @@ package send
 import (
 	"context"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )

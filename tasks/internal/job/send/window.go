@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/read"
 	"farm/tasks/internal/job/record"

@@ -1,0 +1,120 @@
+package assist
+
+import (
+	"cmp"
+	"go/types"
+	"slices"
+
+	"farm/internal/engine/cell"
+	"farm/internal/engine/typeinfo"
+	"farm/internal/engine/typeinfo/packages"
+	"farm/internal/namespace"
+	"farm/internal/work/engines"
+	"farm/internal/work/nsimport"
+)
+
+// library has the packages that the cells of one engine can import. It asks the compiler of cells, so
+// it follows the same rules.
+type library struct {
+	compiler *cell.Compiler
+	paths    []string             // sorted
+	loaded   map[string]*cell.Env // by path; each imports its package as alias
+	allowed  map[memberList][]string
+}
+
+const alias = "p"
+
+// library returns the library for the engine of the namespace. The caller holds a.mu.
+func (a *Assistant) library() *library {
+	engine := cmp.Or(namespace.ParseEngine(a.last.Engine), engines.Configured(), namespace.DefaultEngine)
+	if a.libraries[engine] == nil {
+		a.libraries[engine] = newLibrary(namespace.Target(engine))
+	}
+	return a.libraries[engine]
+}
+
+func newLibrary(target cell.Target) *library {
+	paths := append([]string{"farm"}, packages.Allowed...)
+	for _, p := range cell.HostPackages() {
+		paths = append(paths, p.Path())
+	}
+	if target != cell.VM {
+		paths = slices.DeleteFunc(paths, func(path string) bool { return slices.Contains(packages.VMOnly, path) })
+	} else {
+		paths = append(paths, nsimport.Library)
+		if typeinfo.HasGonum() {
+			paths = append(paths, packages.Gonum...)
+		}
+	}
+	paths = append(paths, "unsafe")
+	slices.Sort(paths)
+	return &library{cell.NewCompilerFor(target), slices.Compact(paths), map[string]*cell.Env{}, map[memberList][]string{}}
+}
+
+// Import returns a package that cells can import.
+func (l *library) Import(path string) (*types.Package, error) {
+	if _, ok := slices.BinarySearch(l.paths, path); !ok {
+		return nil, typeinfo.ErrNotAllowed
+	}
+	if l.loaded[path] == nil {
+		env, err := l.compiler.Env(map[string]string{alias: path}, nil, nil)
+		if err != nil {
+			return nil, err
+		}
+		l.loaded[path] = env
+	}
+	importer, err := l.loaded[path].Types()
+	if err != nil {
+		return nil, err
+	}
+	return importer.Imports()[0], nil
+}
+
+// allows reports whether cells may use a member of a package, or a method.
+func (l *library) allows(o types.Object) bool {
+	if o.Pkg() == nil || o.Pkg().Path() == mainPath {
+		return true
+	}
+	if !o.Exported() {
+		return false
+	}
+	var owner types.Object // the type of a method
+	path := alias
+	if named := receiverOf(o); named != nil && named.Obj().Exported() {
+		owner, path = named.Obj(), alias+"."+named.Obj().Name()
+	} else if o.Parent() != o.Pkg().Scope() {
+		return true
+	}
+	if _, err := l.Import(o.Pkg().Path()); err != nil { // cells can get a type without importing its package
+		return true
+	}
+	key := memberList{o.Pkg(), owner}
+	if _, known := l.allowed[key]; !known {
+		l.allowed[key] = l.compiler.Members(l.loaded[o.Pkg().Path()], path)
+	}
+	return slices.Contains(l.allowed[key], o.Name())
+}
+
+// memberList identifies the members of a package, or of one of its types.
+type memberList struct {
+	pkg   *types.Package
+	owner types.Object
+}
+
+// receiverOf returns the type that declares a method, and nil for other objects.
+func receiverOf(o types.Object) *types.Named {
+	f, ok := o.(*types.Func)
+	if !ok || f.Signature().Recv() == nil {
+		return nil
+	}
+	named, _ := types.Unalias(pointee(f.Signature().Recv().Type())).(*types.Named)
+	return named
+}
+
+// pointee returns the type to which t points, or t.
+func pointee(t types.Type) types.Type {
+	if p, ok := t.Underlying().(*types.Pointer); ok {
+		return p.Elem()
+	}
+	return t
+}

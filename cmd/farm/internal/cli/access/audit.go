@@ -1,0 +1,75 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/tasks"
+)
+
+// auditInterval is the time between two requests for new events.
+const auditInterval = 500 * time.Millisecond
+
+func (a *actions) auditCommand() *cli.Command {
+	return &cli.Command{
+		Name: "audit", Usage: "print who has changed tokens, nodes, queues and schedules", UsageText: "farm audit [--follow] [--after N] [flags]",
+		Description: "Each line has the number of an event, its time, the token, the action, the object and details. The oldest event " +
+			"comes first. To export the log, use --json, and continue later with --after and the last number.",
+		Flags: cmdline.ClientFlags(
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "continue to print new events"},
+			&cli.Uint64Flag{Name: "after", Usage: "print only events with a number greater than `N`"}),
+		Action: a.farm.Action(0, 0, a.runAudit),
+	}
+}
+
+func (a *actions) runAudit(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
+	last, warned := c.Uint64("after"), false
+	for {
+		for e, err := range conn.Audit(ctx, last) {
+			if err != nil {
+				return err
+			}
+			if e.Number != last+1 && !warned {
+				a.io.Message("some events after number %d have expired", last)
+				warned = true
+			}
+			last = e.Number
+			if err := a.printAuditEvent(c, e); err != nil {
+				return err
+			}
+		}
+		if !c.Bool("follow") {
+			return nil
+		}
+		if err := cmdline.Sleep(ctx, auditInterval); err != nil {
+			return err
+		}
+	}
+}
+
+func (a *actions) printAuditEvent(c *cli.Context, e tasks.AuditEvent) error {
+	event := AuditJSON{Number: e.Number, Time: view.Time(e.Time), By: e.By, Action: e.Action, Object: e.Object, Detail: e.Detail}
+	return a.io.PrintObject(c.Bool("json"), event, func() {
+		line := fmt.Sprintf("%-4d %s  %-16s %-17s %s  %s", e.Number, e.Time.Format(time.RFC3339), cmp.Or(e.By, "-"), e.Action, e.Object, e.Detail)
+		fmt.Fprintln(a.io.Out, console.Visible(strings.TrimSpace(line)))
+	})
+}
+
+// AuditJSON is an event of the audit log as JSON.
+type AuditJSON struct {
+	Number uint64 `json:"number" about:"position in the audit log, from 1"`
+	Time   string `json:"time" about:"time of the change"`
+	By     string `json:"by,omitempty" about:"token that requested it; none for the farm itself and for clients without a token"`
+	Action string `json:"action" about:"kind of change, such as token.create"`
+	Object string `json:"object" about:"name of the changed object"`
+	Detail string `json:"detail,omitempty" about:"further facts, for people"`
+}

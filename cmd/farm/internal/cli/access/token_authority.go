@@ -1,0 +1,61 @@
+package access
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/sys/localdir"
+	"farm/internal/credential"
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+func (a *actions) tokenAuthorityCommand() *cli.Command {
+	return &cli.Command{
+		Name: "authority", Usage: "print the certificate of the authority that your token trusts", UsageText: "farm token authority [--addr ADDRESSES]",
+		Description: "Prometheus and curl need this PEM file to verify the HTTP port of a node. It is not secret, and stays valid after \"farm rotate\".",
+		Flags:       []cli.Flag{cmdline.AddrFlag()},
+		Action: a.farm.Action(0, 0, func(ctx context.Context, _ *connect.Connection, c *cli.Context, _ []string) error {
+			return a.runTokenAuthority(ctx, credential.OrLogin(c.String("addr")))
+		}),
+	}
+}
+
+// runTokenAuthority asks the nodes of addr, or the running local farm if addr is empty.
+func (a *actions) runTokenAuthority(ctx context.Context, addr string) error {
+	addrs, err := connect.SplitAddrs(addr)
+	if addr == "" {
+		dir, _ := localdir.Find()
+		var local *localfarm.Attachment
+		if local, err = localfarm.Attach(ctx, dir); err == nil {
+			defer local.Release()
+			addrs = local.Addrs
+		}
+	}
+	if err != nil {
+		return err
+	}
+	token, err := credential.Find(addrs)
+	if err != nil {
+		return err
+	}
+	if token == nil {
+		return fmt.Errorf(`%w: you use this farm without a token, so there is no authority to trust: see "farm secure" and "farm login"`, tasks.ErrConflict)
+	}
+	for _, node := range addrs {
+		limited, cancel := hosts.WithTimeout(ctx, connect.DialTimeout)
+		var certificate []byte
+		certificate, err = token.FetchAuthority(limited, node)
+		cancel()
+		if err == nil {
+			_, err = a.io.Out.Write(certificate)
+			return err
+		}
+	}
+	return fmt.Errorf("%w: %w", tasks.ErrUnavailable, err)
+}

@@ -1,0 +1,157 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/work/kinds"
+	"farm/internal/work/resources"
+	"farm/tasks"
+)
+
+// WorkerCommands returns the verbs of "farm worker" that work on a running farm.
+func WorkerCommands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.workerListCommand(), a.drainCommand("worker", "NAME is a name from \"farm worker list\". Running attempts finish, and "+
+		"namespaces move to other workers. The worker keeps running. The drain lasts until --undo, also if the worker starts again under its name. "+
+		"For a worker that is already silent, it ends the wait."), a.workerStopCommand()}
+}
+
+func (a *actions) workerListCommand() *cli.Command {
+	return &cli.Command{
+		Name: "list", Aliases: []string{"ls"}, Usage: "list the workers", UsageText: "farm worker list [flags]", Flags: cmdline.ClientFlags(),
+		Description: "The list has the workers of nodes, worker machines, and programs that serve handlers. A worker leaves it when it ends or is lost. " +
+			"CPUS, MEMORY and RESOURCES show for how much its attempts have asked, and how much it offers. USED is what they use at present. " +
+			"AWAITED counts the attempts of a silent worker for which the farm still waits. ALLOWS has the kinds of work besides cells, the grants, and no-sandbox. " +
+			"RUNS ALONE names a task that has lost several workers, and beside which the worker gets no others. " +
+			"SET ASIDE FOR names work that fails there and succeeds elsewhere; the reasons follow the table. A narrow terminal leaves out some columns.",
+		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
+			s, err := conn.Status(ctx)
+			if err != nil {
+				return err
+			}
+			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED", "ALLOWS", "RUNS ALONE", "SET ASIDE FOR").
+				KeepReadable("USED", "NODE", "TOKEN", "ISOLATION", "AWAITED", "ALLOWS", "HAS", "RESOURCES", "ENDS IN", "MEMORY", "CPUS")
+			for _, w := range s.Workers {
+				if err := a.io.PrintObject(c.Bool("json"), view.Worker(w), func() {
+					table.Row(slices.Concat([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)},
+						resourceCells(w, time.Now()), []any{allows(w), w.LoneTask, asideWorks(w)})...)
+				}); err != nil {
+					return err
+				}
+			}
+			if !c.Bool("json") {
+				table.Print()
+				a.printNoSandbox(s.Workers)
+				a.printSetAside(s.Workers)
+			}
+			return nil
+		}),
+	}
+}
+
+// asideWorks names the works for which a worker is set aside.
+func asideWorks(w tasks.WorkerStatus) string {
+	var works []string
+	for _, x := range w.SetAside {
+		works = append(works, x.Work)
+	}
+	return strings.Join(works, ", ")
+}
+
+// printNoSandbox counts the workers without the sandbox, because a narrow table does not show them.
+func (a *actions) printNoSandbox(workers []tasks.WorkerStatus) {
+	plain := slices.DeleteFunc(slices.Clone(workers), func(w tasks.WorkerStatus) bool { return !w.NoSandbox })
+	if len(plain) > 0 {
+		a.io.Message("programs and commands run without the sandbox on %d of %d workers, such as %s", len(plain), len(workers), plain[0].ID)
+	}
+}
+
+// printSetAside prints a line for each work for which a worker is set aside.
+func (a *actions) printSetAside(workers []tasks.WorkerStatus) {
+	for _, w := range workers {
+		for _, x := range w.SetAside {
+			left := max(time.Until(x.Until), 0).Round(time.Second)
+			a.io.Message("%s is set aside for %s, and is tried again in %v: %s", w.ID, x.Work, left, x.Reason)
+		}
+	}
+}
+
+// allows returns the values of a worker's flags --allow and --grant, without the paths. It ends with no-sandbox if that applies.
+func allows(w tasks.WorkerStatus) string {
+	var words []string
+	for _, kind := range w.Allows {
+		words = append(words, kinds.Name(kind).Plural())
+	}
+	words = append(words, w.Grants...)
+	if w.NoSandbox {
+		words = append(words, strings.TrimSuffix("no-sandbox:"+w.OnlyFor, ":"))
+	}
+	return strings.Join(words, ",")
+}
+
+// resourceCells returns the cells of a worker from CPUS to AWAITED. Unknown figures are empty.
+func resourceCells(w tasks.WorkerStatus, now time.Time) []any {
+	var cpus, memory, used, ends, awaited string
+	if w.Offers.CPUs > 0 {
+		cpus = fmt.Sprintf("%d/%d", w.Booked.CPUs, w.Offers.CPUs)
+	}
+	if w.Offers.Memory > 0 {
+		memory = resources.FormatSize(w.Booked.Memory) + "/" + resources.FormatSize(w.Offers.Memory)
+	}
+	var counted []string
+	for _, name := range slices.Sorted(maps.Keys(w.Offers.Counted)) {
+		counted = append(counted, fmt.Sprintf("%s=%d/%d", name, w.Booked.Counted[name], w.Offers.Counted[name]))
+	}
+	if w.UsedCPUs > 0 || w.UsedMemory > 0 {
+		used = fmt.Sprintf("%.1f CPUs, %s", w.UsedCPUs, resources.FormatSize(w.UsedMemory))
+	}
+	if !w.Ends.IsZero() {
+		ends = max(w.Ends.Sub(now), 0).Round(time.Second).String()
+	}
+	if w.Awaited > 0 {
+		awaited = fmt.Sprint(w.Awaited)
+	}
+	return []any{cpus, memory, strings.Join(counted, ","), used, ends, awaited}
+}
+
+// maxStatusWorkers is the largest number of workers that "farm status" prints as text, not counting the nodes.
+const maxStatusWorkers = 20
+
+// statusWorkers returns the workers that "farm status" prints, and the number of the others. It prefers
+// those that are not ready.
+func statusWorkers(all []tasks.WorkerStatus) (shown []tasks.WorkerStatus, omitted int) {
+	chosen := map[string]bool{}
+	for _, ready := range []bool{false, true} {
+		for _, w := range all {
+			if len(chosen) < maxStatusWorkers && w.Node == "" && ready == (w.State == "ready") {
+				chosen[w.ID] = true
+			}
+		}
+	}
+	shown = slices.DeleteFunc(slices.Clone(all), func(w tasks.WorkerStatus) bool { return w.Node == "" && !chosen[w.ID] })
+	return shown, len(all) - len(shown)
+}
+
+// workerSummary describes all workers in one line. It counts no slots of those that are away.
+func workerSummary(all []tasks.WorkerStatus) string {
+	states := map[string]int{}
+	var busy, slots int
+	for _, w := range all {
+		states[w.State]++
+		if w.State != "away" {
+			busy, slots = busy+w.Busy, slots+w.Slots
+		}
+	}
+	return fmt.Sprintf("%d workers: %d ready, %d draining, %d away; %d of %d slots are busy", len(all), states["ready"], states["draining"], states["away"], busy, slots)
+}

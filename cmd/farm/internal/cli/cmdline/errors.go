@@ -1,0 +1,42 @@
+package cmdline
+
+import (
+	"errors"
+
+	"farm/cmd/farm/internal/view/usage"
+	"farm/tasks"
+)
+
+// Exit codes. Scripts rely on them.
+const (
+	ExitDone        = 0
+	ExitFailed      = 1
+	ExitUsage       = 2
+	ExitUnreachable = 3
+	ExitRefused     = 4
+	ExitInterrupted = 130
+	ExitNoReader    = 141 // the code of a program that SIGPIPE has ended
+)
+
+// UsageError is a mistake in the command line. It ends the command with ExitUsage.
+type UsageError = usage.Error
+
+// UsageErrorf returns a UsageError.
+func UsageErrorf(format string, args ...any) error { return usage.Errorf(format, args...) }
+
+// ErrSilent is the error of a failure that the command has already reported to the user.
+var ErrSilent = errors.New("failed")
+
+// ErrInterrupted is the cause of the command's context after Ctrl-C or SIGTERM.
+var ErrInterrupted = errors.New("interrupted")
+
+// ErrTerminated is that cause after a signal other than Ctrl-C. It lets the job or loop of the command go on.
+var ErrTerminated error = terminatedError{}
+
+type terminatedError struct{}
+
+func (terminatedError) Error() string { return ErrInterrupted.Error() }
+
+func (terminatedError) Is(target error) bool {
+	return target == ErrInterrupted || target == tasks.ErrDetached
+}

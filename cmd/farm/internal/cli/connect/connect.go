@@ -1,0 +1,274 @@
+// Package connect finds the farm of a command, starts a local one if necessary, and connects to
+// it. It never prints data.
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/sys/localdir"
+	"farm/internal/credential"
+	"farm/internal/work/engines"
+	"farm/internal/work/resources/offer"
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+// DialTimeout limits the time for the first connection to a farm, not counting the name server's.
+const DialTimeout = 5 * time.Second
+
+// Connector connects one command to its farm.
+type Connector struct {
+	io *console.Streams
+	// Connect returns a client for the value of --addr. Without an address it can start a
+	// local farm. Tests replace it.
+	Connect func(ctx context.Context, addr string) (*Connection, error)
+	// ConnectRunning is Connect that never starts a farm. Completion uses it.
+	ConnectRunning func(ctx context.Context, addr string) (*Connection, error)
+	// OnlyReads is true for commands that must not create a farm.
+	OnlyReads bool
+	// LeastSlots is the number of slots that a local farm gets at least, if this command starts it.
+	LeastSlots int
+	// AsksForResources is true if the work of the command can use only the slots of the node that offers resources.
+	AsksForResources bool
+	// NoSandbox is true if a local farm that this command starts runs programs and commands without the sandbox.
+	NoSandbox bool
+	// Subjects are the IDs that the command names. It does not tell the user that these jobs are held.
+	Subjects []string
+
+	hasPassedOn bool // see PassOn
+	follows     bool // see FollowPipe
+}
+
+// New returns a Connector that writes its messages to streams.
+func New(streams *console.Streams) *Connector {
+	f := &Connector{io: streams, ConnectRunning: connectRunning}
+	f.Connect = f.connectFarm
+	return f
+}
+
+// Connection is a client with the resources that must be released after it.
+type Connection struct {
+	*tasks.Client
+	release func()
+	local   bool // whether this command started the farm and will stop it
+	holds   bool // whether some command has started the farm, so that it can have held jobs
+
+	lacks map[string]string // see localfarm.Attachment
+}
+
+// Close closes the client and releases the resources.
+func (c *Connection) Close() {
+	_ = c.Client.Close() // the command has already received all answers that it needs
+	if c.release != nil {
+		c.release()
+	}
+}
+
+// StartedFarm reports whether this command has started the farm, whose workers then have its environment.
+func (c *Connection) StartedFarm() bool { return c.local }
+
+// IsTemporary reports whether the farm ends with the commands that use it.
+func (c *Connection) IsTemporary() bool { return c.holds }
+
+// LetFarmStop ends the claim of a connection from ConnectRunning on a local farm. A command that runs until it is
+// stopped calls it, because a command that starts this farm waits for all claims before it ends.
+func (c *Connection) LetFarmStop() {
+	if c.release != nil {
+		c.release()
+		c.release = nil
+	}
+}
+
+// With connects to a farm, calls fn, and closes the connection.
+func (f *Connector) With(c *cli.Context, fn func(ctx context.Context, conn *Connection) error) error {
+	conn, err := f.Connect(c.Context, c.String("addr"))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return fn(c.Context, conn)
+}
+
+// Action returns the action of a verb that takes least to most arguments and needs a
+// connection. A negative most allows any number of arguments.
+func (f *Connector) Action(least, most int, do func(ctx context.Context, conn *Connection, c *cli.Context, args []string) error) cli.ActionFunc {
+	return cmdline.Action(least, most, func(c *cli.Context, args []string) error {
+		return f.With(c, func(ctx context.Context, conn *Connection) error { return do(ctx, conn, c, args) })
+	})
+}
+
+// connectFarm connects to the nodes of addr. Without an address it connects to the local
+// farm of this folder or of the nearest one above, and starts that farm if it is not
+// running. If there is no such folder, it prefers the farm of a login to a new one.
+func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, error) {
+	for {
+		conn, err := connectRunning(ctx, addr)
+		if err == nil && conn.holds && !f.follows { // the first command of a pipe has named them
+			f.findHeld(ctx, conn)
+		}
+		if !errors.Is(err, localfarm.ErrNotRunning) {
+			return conn, err
+		}
+		dir, found := localdir.Find()
+		if !found && f.OnlyReads {
+			return nil, ErrNoFarm
+		}
+		conn, err = f.startLocal(ctx, dir)
+		if !errors.Is(err, localfarm.ErrInUse) { // another command has started the farm: use it
+			return conn, err
+		}
+	}
+}
+
+// connectRunning is connectFarm without the start: if no farm is running, it returns
+// localfarm.ErrNotRunning.
+func connectRunning(ctx context.Context, addr string) (*Connection, error) {
+	addr = credential.OrLogin(addr)
+	if addr == "" {
+		dir, _ := localdir.Find()
+		attached, err := localfarm.Attach(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		return dialAttached(ctx, attached)
+	}
+	addrs, err := SplitAddrs(addr)
+	if err != nil {
+		return nil, err
+	}
+	client, err := DialWith(ctx, tasks.Options{}, addrs)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	return &Connection{Client: client}, nil
+}
+
+// OfferOnce returns the arguments with which the first node of a local farm offers the resources of the machine.
+// The other nodes offer none, because they would book the same ones again.
+func OfferOnce(o offer.Offer) func(node int) []string {
+	first := []string{"--cpus", strconv.Itoa(o.CPUs), "--memory", fmt.Sprint(o.Memory, "B")}
+	for name, units := range o.Units {
+		first = append(first, "--resource", name+"="+strings.Join(units, ",")+",")
+	}
+	return func(node int) []string {
+		if node == 0 {
+			return first
+		}
+		return []string{"--no-resources"}
+	}
+}
+
+// startLocal starts the farm in dir. Closing the connection stops the farm.
+func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
+	args, err := LogStoreArgs(f.io, dir)
+	if err != nil {
+		return nil, err
+	}
+	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
+	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, Args: args, NodeArgs: OfferOnce(offer.Offer{}),
+		NodeSlots: f.nodeSlots(), NoSandbox: f.NoSandbox, BeforeWork: f.holdEarlierJobs, OnExit: f.tellOfFirstExit()})
+	if err != nil {
+		return nil, fmt.Errorf("start a local farm: %w", err)
+	}
+	tellOfSandbox(f.io, c) // a command that needs a lacking kind reports that itself
+	conn, err := dialOr(ctx, c.Addrs(), func() {
+		f.awaitUsers(ctx, c)
+		if err := c.Stop(); err != nil {
+			f.io.Message("stop the local farm: %v", err)
+		}
+	})
+	if err == nil {
+		conn.local, conn.holds, conn.lacks = true, true, c.LacksByKind()
+	}
+	return conn, err
+}
+
+// tellOfFirstExit returns a function that prints why the first node of a local farm has ended. Nothing
+// restarts these nodes, and the command would otherwise report only that the farm is unreachable.
+func (f *Connector) tellOfFirstExit() func(int, error) {
+	var first sync.Once
+	return func(_ int, err error) {
+		first.Do(func() { f.io.Message("%v", err) })
+	}
+}
+
+// dialOr connects to addrs. After an error it calls release; otherwise closing the
+// connection does.
+func dialOr(ctx context.Context, addrs []string, release func()) (*Connection, error) {
+	client, err := DialWith(ctx, tasks.Options{}, addrs)
+	if err != nil {
+		release()
+		return nil, err
+	}
+	return &Connection{Client: client, release: release}, nil
+}
+
+// DialWith connects to addrs within DialTimeout.
+func DialWith(ctx context.Context, o tasks.Options, addrs []string) (*tasks.Client, error) {
+	first, cancel := hosts.WithTimeout(ctx, DialTimeout)
+	defer cancel()
+	client, err := o.Dial(engines.Following(first), addrs...)
+	if err != nil && ctx.Err() != nil && !errors.Is(err, tasks.ErrTimeout) {
+		return nil, context.Cause(ctx)
+	}
+	return client, err
+}
+
+// SplitAddrs returns the addresses in a list with commas.
+func SplitAddrs(s string) ([]string, error) {
+	var out []string
+	for a := range strings.SplitSeq(s, ",") {
+		a = strings.TrimSpace(a)
+		if a == "" {
+			continue
+		}
+		if !strings.Contains(a, ":") || strings.HasPrefix(a, "http://") || strings.HasPrefix(a, "https://") {
+			return nil, cmdline.UsageErrorf("%q must have the form HOST:PORT", a)
+		}
+		out = append(out, a)
+	}
+	if len(out) == 0 {
+		return nil, cmdline.UsageErrorf("no address in %q", s)
+	}
+	return out, nil
+}
+
+// TokenFor returns the token that commands use with a value of --addr, or nil.
+func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
+	addr = credential.OrLogin(addr)
+	if addr != "" {
+		addrs, err := SplitAddrs(addr)
+		if err != nil {
+			return nil, err
+		}
+		return credential.Find(addrs)
+	}
+	dir, _ := localdir.Find()
+	local, err := localfarm.Attach(ctx, dir)
+	if errors.Is(err, localfarm.ErrNotRunning) {
+		return credential.FromEnvironment()
+	} else if err != nil {
+		return nil, err
+	}
+	defer local.Release()
+	return credential.Find(local.Addrs)
+}
+
+// WarnLocalFarmStops tells the user that unfinished work stops with a local farm that this
+// command or its pipe has started.
+func (f *Connector) WarnLocalFarmStops(conn *Connection) {
+	if conn.local || (conn.holds && f.follows) {
+		f.io.Message("the local farm stops with this command; the work continues when a farm runs in this folder again")
+	}
+}

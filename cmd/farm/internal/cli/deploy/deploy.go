@@ -1,0 +1,200 @@
+// Package deploy has the commands for deployments.
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/program/deploycheck"
+	"farm/internal/work/kinds"
+	"farm/tasks"
+)
+
+// explainAfter is the time after which the command tells why the program has not started.
+const explainAfter = 2 * time.Second
+
+type actions struct {
+	io   *console.Streams
+	farm *connect.Connector
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.deployCommand(), a.deploymentCommand()}
+}
+
+// options are the flags and arguments of "farm deploy".
+type options struct {
+	deployment tasks.Deployment
+	build      tasks.BuildOptions
+	files      []string
+	patterns   []string
+	folder     string
+	addr       string
+	json       bool
+}
+
+func (a *actions) deployCommand() *cli.Command {
+	var o options
+	return &cli.Command{
+		Name: "deploy", Usage: "let namespaces run the methods of a program", UsageText: "farm deploy [flags] --ns PATTERN[=TYPE] FOLDER",
+		Description: "Compile the package in FOLDER, bind it to all namespaces that match PATTERN, also to future ones, and print its version. " +
+			"Callers then need only a namespace and the name of a method. Each call, message, timer and schedule that starts after " +
+			"this command has ended runs the new program, whenever it was submitted. No name can match the patterns of two deployments.\n\n" +
+			"With =TYPE, the namespaces run only the methods of that struct. Repeat --ns for a service with several types: its patterns switch and roll back together. " +
+			"A pattern that includes the pattern of an earlier deployment of the package takes over its versions and timers.\n\n" +
+			"The program first runs once on a worker, where it describes its fields and methods. farm refuses it if it cannot read all state " +
+			"that earlier versions may have stored, cannot take a call that waits, or introduces a wrong result, as a shifted list with iota does (docs/reference/deployments.md). " +
+			"A version has only the settings of its own flags, so farm also refuses a forgotten --arg, --file, --use or --tags. Deploying the same program and settings again changes nothing.",
+		Flags: cmdline.ClientFlags(o.flags()...),
+		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
+			o.folder, o.addr, o.json = args[0], c.String("addr"), c.Bool("json")
+			if err := o.validate(); err != nil {
+				return err
+			}
+			return a.runDeploy(c.Context, &o)
+		}),
+	}
+}
+
+// flags returns the flags that fill o.
+func (o *options) flags() []cli.Flag {
+	d := &o.deployment
+	flags := []cli.Flag{
+		&cli.GenericFlag{Name: "ns", Usage: "deploy for the namespaces that match `PATTERN`, in which * stands for any text. PATTERN=TYPE serves only that struct; may be repeated",
+			Value: cmdline.Setter(func(text string) error {
+				o.patterns = append(o.patterns, text)
+				return nil
+			})},
+		&cli.IntFlag{Name: "slots", Usage: "let each worker run up to `N` calls of these patterns beside its ordinary slots, for methods that wait for other servers", Destination: &d.Slots},
+		acceptFlag(&d.Accept),
+		forceFlag(&d.Force),
+		work.FileFlag(&o.files),
+		work.ArgFlag(&d.Args),
+		work.UseFlag(&d.Grants),
+	}
+	flags = append(append(flags, work.BuildFlags(&o.build)...), cmdline.OptionFlags(d)...)
+	cmdline.Reword(flags, "file", "A cell reads it with farm.ReadFile(\"NAME\"). A program or command finds it", "Each call finds it")
+	cmdline.Reword(flags, "use", "a program or command", "each call")
+	cmdline.Reword(flags, "memory", "a cell", "a call")
+	return flags
+}
+
+func acceptFlag(to *[]string) cli.Flag {
+	return &cli.GenericFlag{Name: "accept", Usage: "switch despite the one refusal that shows this `NAME`. The name accepts no other change, so it can stay in a script; may be repeated",
+		Value: cmdline.Setter(func(name string) error {
+			*to = append(*to, name)
+			return nil
+		})}
+}
+
+func forceFlag(to *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "force", Usage: "switch despite all refusals, also those for waiting calls, and print them", Destination: to}
+}
+
+// validate checks the options without a farm.
+func (o *options) validate() error {
+	if len(o.patterns) == 0 {
+		return cmdline.UsageErrorf("deploy: --ns must name the namespaces, as in farm deploy --ns 'acct-*=Account' ./bank")
+	}
+	if strings.ContainsAny(strings.Join(o.patterns, ""), ",{") { // the farm would refuse it only after the build
+		return cmdline.UsageErrorf("deploy: --ns has one pattern such as 'acct-*', and no list or range; repeat it for further patterns")
+	}
+	if _, err := deploycheck.ParseTargets(o.patterns); err != nil {
+		return cmdline.UsageErrorf("deploy: %v", err)
+	}
+	if slots := o.deployment.Slots; slots < 0 || slots > kinds.MaxDeployedSlots {
+		return cmdline.UsageErrorf("deploy: --slots must be between 0 and %d", kinds.MaxDeployedSlots)
+	}
+	if !work.IsFolder(o.folder) {
+		return cmdline.UsageErrorf("deploy: %s is not the folder of a Go package", o.folder)
+	}
+	return cmdline.CheckOptions("deploy", &o.deployment)
+}
+
+func (a *actions) runDeploy(ctx context.Context, o *options) (err error) {
+	d := &o.deployment
+	d.Pattern, d.Together = o.patterns[0], o.patterns[1:]
+	if d.Shared, err = work.SharedFiles(o.files); err != nil {
+		return err
+	}
+	work.TellOmitted(a.io, d.Shared)
+	folder, err := work.LoadMethods(ctx, a.io, o.folder, o.build)
+	if err != nil {
+		return err
+	}
+	conn, err := a.farm.Connect(ctx, o.addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := work.CheckLocalFarm(ctx, conn, kinds.Program); err != nil {
+		return err
+	}
+	if d.Program, err = folder.Build(ctx, a.io, conn); err != nil {
+		return err
+	}
+	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "deployment", Kind: kinds.Program, Program: d.Program, Labels: d.Labels, Grants: d.Grants})
+	bar := work.ShowSending(a.io, conn)
+	watcher := func(task string) func() { return a.explainWaiting(ctx, conn, task) }
+	info, err := conn.Deploy(deploycheck.WithWatcher(ctx, watcher), *d)
+	bar.End()
+	if err != nil {
+		return err
+	}
+	return a.reportSwitch(info, d.Force, o.json)
+}
+
+// explainWaiting tells why the first run of the program has not started after explainAfter. The caller must call stop.
+func (a *actions) explainWaiting(ctx context.Context, conn *connect.Connection, task string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var told sync.WaitGroup
+	told.Go(func() {
+		select {
+		case <-time.After(explainAfter):
+		case <-ctx.Done():
+			return
+		}
+		if i, err := conn.Get(ctx, task); err == nil && i.State == tasks.Queued && i.Waiting != "" {
+			a.io.Message("the program must run once before the switch, and waits for: %s", i.Waiting)
+		}
+	})
+	return func() {
+		cancel()
+		told.Wait()
+	}
+}
+
+// reportSwitch prints the result of a deployment or a rollback.
+func (a *actions) reportSwitch(i *tasks.DeploymentInfo, isForced, asJSON bool) error {
+	for _, text := range i.Warnings {
+		a.io.Message("warning: %s", text)
+	}
+	flag := "--accept"
+	if isForced {
+		flag = "--force"
+	}
+	for _, text := range i.Overridden {
+		a.io.Message("%s has overridden: %s", flag, text)
+	}
+	return a.io.PrintObject(asJSON, view.Deployment(i), func() {
+		if i.Unchanged {
+			a.io.Message("nothing has changed: %s has this program and these settings already", i.Pattern)
+		}
+		fmt.Fprintf(a.io.Out, "%s runs version %s\n", i.Pattern, view.VersionText(i))
+		for _, pattern := range i.Together {
+			fmt.Fprintf(a.io.Out, "%s runs version %d\n", pattern, i.Version)
+		}
+	})
+}

@@ -1,0 +1,159 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/datafile"
+	"farm/internal/base/text/present"
+	"farm/internal/tables/records"
+	"farm/tasks"
+)
+
+// maxLine is the largest size of an input line in bytes. The limit of a task is 1 MiB, and
+// the rest is for the other fields of the task.
+const maxLine = 1<<20 - 64<<10
+
+// inputs are the inputs of a job: the records of data files, or a sweep. The command may set Type and
+// MaxRecord between read and open.
+type inputs struct {
+	datafile.Reader
+	sweep    sweep
+	attached attachments
+	named    bool // a flag names the inputs, so they do not come from standard input by default
+	once     bool // instead of any others, the job has the one input null
+
+	fromFarm   bool // instead of any others, the job has the inputs that package tasks gives to a stage of a pipeline
+	stdinHasID bool // standard input has the ID of an earlier job
+}
+
+// flags returns the flags that name the inputs.
+func (in *inputs) flags() []cli.Flag {
+	return append([]cli.Flag{
+		&cli.StringSliceFlag{Name: "in", Usage: "read inputs from `FILE`, or from all files that match a pattern such as 'data/*.csv'; may be repeated (default: standard input)", KeepSpace: true},
+		in.attached.flag(),
+	}, in.sweep.flags()...)
+}
+
+// read reads the flags that describe the inputs.
+func (in *inputs) read(verb string, c *cli.Context) error {
+	in.MaxRecord, in.Paths = maxLine, c.StringSlice("in")
+	in.FailsUnfit = c.Int("max-failures") != 0
+	in.named = len(in.Paths) > 0 || in.sweep.given()
+	if !in.named {
+		in.Paths = []string{records.Stdin}
+	}
+	if in.sweep.given() {
+		if err := refuseDataFlags(verb, c, in.sweep.flag()); err != nil {
+			return err
+		}
+	}
+	return in.Configure(verb, cmdline.DataSettings(c))
+}
+
+// refuseDataFlags returns an error if a flag describes data files, although the inputs have another source.
+func refuseDataFlags(verb string, c *cli.Context, source string) error {
+	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "dates", "header", "rows", "no-quotes", "keep-spaces"} {
+		if c.IsSet(flag) {
+			return cmdline.UsageErrorf("%s: --%s is for data files, but the inputs come from %s; --file gives a file to all inputs", verb, flag, source)
+		}
+	}
+	return nil
+}
+
+// fromStdin reports whether inputs come from standard input.
+func (in *inputs) fromStdin() bool {
+	return !in.once && !in.fromFarm && slices.Contains(in.Paths, records.Stdin)
+}
+
+// open prepares the reading of the inputs. If they can be read twice, it first checks and counts them.
+func (in *inputs) open(ctx context.Context) (datafile.Inputs, error) {
+	switch {
+	case in.once:
+		return datafile.Inputs{Lines: tasks.Values([]any{nil}), Total: 1}, nil
+	case in.sweep.given():
+		return in.sweep.open(in.Streams, &in.ReaderOptions)
+	}
+	return in.OpenInputs(ctx)
+}
+
+// first yields the inputs that --preview shows.
+func (in *inputs) first(ctx context.Context) iter.Seq2[json.RawMessage, error] {
+	if !in.once && !in.sweep.given() {
+		return in.First(ctx)
+	}
+	return func(yield func(json.RawMessage, error) bool) {
+		all, err := in.open(ctx)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		if !in.once {
+			in.Streams.Message("the job has %d %s", all.Total, present.Noun(int(all.Total), "input"))
+		}
+		datafile.Head(all.Lines)(yield)
+	}
+}
+
+// checkAll checks inputs that can be read twice. An error names the file and the line of its input.
+func (in *inputs) checkAll(ctx context.Context, all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error) error {
+	position := int64(0)
+	for input, err := range all {
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		if err := check(position, input); err != nil {
+			if place := in.Locate(position); place != "" {
+				return fmt.Errorf("%w (%s)", err, place)
+			}
+			return err
+		}
+		position++
+	}
+	return nil
+}
+
+// checkFirst waits for the first of the inputs and checks it. It returns all of them, for one loop.
+func checkFirst(all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error) (iter.Seq2[json.RawMessage, error], error) {
+	next, stop := iter.Pull2(all)
+	input, err, ok := next()
+	if ok && err == nil {
+		err = check(0, input)
+	}
+	if err != nil {
+		stop()
+		return nil, err
+	}
+	return func(yield func(json.RawMessage, error) bool) {
+		defer stop()
+		for ok && yield(input, err) {
+			input, err, ok = next()
+		}
+	}, nil
+}
+
+// refuseExpandedPattern returns an error if the shell has expanded the value of --files or --in, so that
+// further files are the first arguments. isOwn reports whether the arguments begin as the verb expects.
+func refuseExpandedPattern(isOwn func(args []string) bool) cli.BeforeFunc {
+	return func(c *cli.Context) error {
+		args, line := c.Args().Slice(), c.Lineage()[1].Args().Slice()
+		n := len(line) - len(args)
+		if len(args) == 0 || n < 2 || line[n-2] != "--files" && line[n-2] != "--in" {
+			return nil
+		}
+		if _, err := os.Lstat(args[0]); err == nil && !isOwn(args) {
+			return cmdline.UsageErrorf("%s: %s takes one value, but %q follows it; put quotes around the pattern, as in %[2]s '*%[4]s'",
+				c.Command.Name, line[n-2], args[0], filepath.Ext(args[0]))
+		}
+		return nil
+	}
+}

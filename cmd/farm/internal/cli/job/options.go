@@ -1,0 +1,204 @@
+package job
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/datafile"
+	"farm/internal/work/kinds"
+	"farm/tasks"
+)
+
+// jobOptions are the flags that the commands which start a job have in common.
+type jobOptions struct {
+	tasks.Map
+	verb   string // name of the command, for messages
+	inputs inputs
+	shared []string // values of --file
+	outOptions
+
+	maxFailures int // number of inputs that may fail before the job is cancelled; negative: any number
+
+	folder   *work.Folder // package of a program; nil for other kinds
+	noValues bool         // the function returns nothing but an error
+
+	// checkInput is called for each input before the job starts, if the inputs can be read twice, and otherwise
+	// for the first one. It can be nil.
+	checkInput func(position int64, input json.RawMessage) error
+	// check is called when the farm is connected, before the job starts. It can be nil.
+	check func(context.Context, *connect.Connection) error
+
+	// findUnsent returns a path of this machine that a failed input may have lacked, or "". It can be nil.
+	findUnsent func(tasks.InputResult) string
+
+	stopReading func() // ends a read of the inputs that waits for a pipe
+	endedEarly  bool   // the map has not come to its end, so it has decided itself what becomes of the job
+
+	pipedJob  string    // the ID on standard input, or ""
+	pipeBegan time.Time // with pipedJob: no command of the pipe has submitted a job before this time
+	newID     string    // without --id: the ID for a new job, if joinRunning has chosen one
+
+	addr   string
+	detach bool
+	hosts  []string // values of --ssh
+	slurm  cmdline.Slurm
+
+	ownAllocation bool
+	noSandbox     bool
+	isFollowed    bool // the job is submitted, and the next command of a pipe takes its ID
+	toldOfSharing bool // see warnOfSharedWorkers
+}
+
+// newJobOptions returns the options of a command before its flags are parsed.
+func (a *actions) newJobOptions(verb string) jobOptions {
+	return jobOptions{verb: verb, inputs: inputs{Reader: datafile.Reader{Streams: a.io}, sweep: sweep{asText: verb == "run"}}}
+}
+
+// flags returns the flags that fill o together with read. own are the further flags of the command.
+func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
+	return cmdline.ClientFlags(slices.Concat(own, o.inputs.flags(), o.stageFlags(), o.outOptions.flags(), cmdline.DataFlags(), []cli.Flag{
+		&cli.GenericFlag{Name: "fold", Usage: "combine the results with `NS:FUNC`: call the function FUNC in the namespace NS with each of them", Value: cmdline.Setter(o.setFold)},
+		&cli.BoolFlag{Name: "fold-any-order", Usage: "with --fold: use each result as soon as it is ready, not in the order of the inputs", Destination: &o.FoldAnyOrder},
+		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
+		work.FileFlag(&o.shared),
+		work.KeepFilesFlag(&o.KeepFiles, &o.DiscardFiles, "farm job results --out-dir"),
+		work.KeepFailedFilesFlag(&o.KeepFailedFiles),
+		work.UseFlag(&o.Grants),
+		reuseFlag(&o.Reuse),
+		limitFlag(&o.Concurrency),
+		speculateFlag(),
+		sshFlag(&o.hosts),
+		&cli.BoolFlag{Name: "own-allocation", Usage: "with --slurm: give each attempt a Slurm job of its own, as sbatch does. Each input then waits in the queue of Slurm", Destination: &o.ownAllocation},
+		&cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0, and -1 with --detach)", Destination: &o.maxFailures},
+		&cli.StringFlag{Name: "id", Usage: "name the job `ID`, so that the same command continues it. farm refuses that ID with other code or inputs", Destination: &o.ID},
+		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later, and --from passes them to a further job", Destination: &o.detach},
+	}, o.slurm.Flags("run the inputs only in allocations of Slurm with `OPTIONS`, such as '-p short -c 16 -t 2:00:00'"), cmdline.OptionFlags(&o.Map))...)
+}
+
+// read reads the flags that have no destination.
+func (o *jobOptions) read(c *cli.Context) error {
+	o.addr, o.json = c.String("addr"), c.Bool("json")
+	o.KeepFiles, o.wantsNoFiles = o.KeepFiles || o.KeepFailedFiles, o.DiscardFiles
+	if o.detach && !c.IsSet("max-failures") {
+		o.maxFailures = -1
+	}
+	o.StopAfter, o.Speculate = stopAfter(o.maxFailures), speculateValue(c)
+	o.inputs.KeepAll = o.withInputs || len(o.inputs.attached) > 0
+	if err := o.inputs.read(o.verb, c); err != nil {
+		return err
+	}
+	return o.readStage(c)
+}
+
+// validate checks the common options without a farm.
+func (o *jobOptions) validate() error {
+	switch {
+	case o.detach && o.out != "":
+		return cmdline.UsageErrorf("%s: use either --detach or --out; \"farm job results --out\" writes the results later", o.verb)
+	case o.detach && o.withInputs:
+		return cmdline.UsageErrorf("%s: --detach prints no results; use \"farm job results --with-inputs\" later", o.verb)
+	case o.detach && o.outDir != "":
+		return cmdline.UsageErrorf("%s: --detach writes no files; use \"farm job results --out-dir\" later", o.verb)
+	case o.detach && o.hasFleet():
+		return cmdline.UsageErrorf("%s: the workers of %s end with this command, so it cannot --detach; \"farm worker %[2]s\" keeps them running", o.verb, o.slurm.FleetFlag())
+	case o.Handler != "" && o.hasFleet():
+		return cmdline.UsageErrorf("%s: a handler runs in a program of your own, which %s cannot start", o.verb, o.slurm.FleetFlag())
+	case o.withInputs && o.FoldCall != "" && o.out == "":
+		return cmdline.UsageErrorf("%s: --fold prints only its own value, so --with-inputs needs --out FILE", o.verb)
+	}
+	if err := connect.RefuseGroup(o.FoldNamespace, "a fold combines all results in one"); err != nil {
+		return err
+	}
+	if err := o.requireSlurm(); err != nil {
+		return err
+	}
+	return cmdline.CheckOptions(o.verb, &o.Map)
+}
+
+// hasOwnWorkers reports whether all workers have the environment of the command, because it or the first command of its pipe has
+// started their farm.
+func (o *jobOptions) hasOwnWorkers(conn *connect.Connection) bool {
+	return !o.hasFleet() && (conn.StartedFarm() || (o.pipedJob != "" && conn.IsTemporary()))
+}
+
+// kind returns the kind of the job's work.
+func (o *jobOptions) kind() kinds.Name {
+	switch {
+	case o.folder != nil:
+		return kinds.Program
+	case len(o.Command) > 0:
+		return kinds.Command
+	}
+	return kinds.Of("", o.Handler).Name
+}
+
+// openInputs opens and checks the inputs. Their Lines are nil if they come from the farm.
+func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
+	if o.inputs.fromFarm {
+		return datafile.Inputs{}, nil
+	}
+	if t := o.inputs.Type; t != nil && t.Tuple {
+		o.parameters = t.Names()
+	}
+	in, err := o.inputs.open(ctx)
+	if err == nil && o.inputs.KeepAll && o.parameters != nil {
+		o.rows = &wholeRows{parameters: o.parameters}
+		in.Lines = o.rows.arguments(in.Lines)
+	}
+	if err != nil || o.checkInput == nil {
+		return in, err
+	}
+	if in.Total > 0 {
+		return in, o.inputs.checkAll(ctx, in.Lines, o.checkInput)
+	}
+	in.Lines, err = checkFirst(in.Lines, o.checkInput)
+	return in, err
+}
+
+// addFiles puts the files of a program or command into o.Map.
+func (o *jobOptions) addFiles(in datafile.Inputs) (err error) {
+	if kind := o.kind(); kind != kinds.Program && kind != kinds.Command {
+		return nil
+	}
+	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
+	if len(o.inputs.attached) > 0 {
+		o.InputFiles = o.filesOfInput
+	} else if o.Here && !o.Reuse && in.Total > tasks.MaxFileInputs { // the job can do without declaring them
+		o.InputFiles = nil
+	}
+	o.KeepFiles, o.mayBeJoined = o.KeepFiles || o.outDir != "", o.folder != nil && !o.detach
+	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
+		return err
+	}
+	work.TellOmitted(o.inputs.Streams, o.Shared)
+	if !o.Here {
+		work.AddOwnPaths(o.inputs.Streams, o.Shared, o.shared, o.Command)
+	}
+	return work.CheckOutDir(o.outDir)
+}
+
+// printsResults reports whether the command writes the result of each input.
+func (o *jobOptions) printsResults() bool {
+	onlyFiles := o.noValues && o.outDir != "" && !o.withInputs && !o.json
+	toStandardOutput := o.FoldCall == "" && !onlyFiles
+	return !o.detach && (o.out != "" || toStandardOutput)
+}
+
+func (o *jobOptions) setFold(text string) error {
+	ns, fn, _ := strings.Cut(text, ":")
+	hasBothParts := ns != "" && fn != ""
+	if text != "" && !hasBothParts {
+		return errors.New("is not NS:FUNC")
+	}
+	o.FoldNamespace, o.FoldCall = ns, fn
+	return nil
+}

@@ -1,0 +1,125 @@
+package job
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text"
+	"farm/internal/base/text/present"
+	"farm/tasks"
+)
+
+// sideOutcomes counts what happens beside the results of the inputs. None of it ends the results early.
+type sideOutcomes struct {
+	discarded    bool     // the user knows that files are discarded
+	noticed      []string // the beginnings of the notices of workers that the user has read
+	hasFiles     bool     // the farm keeps files of a result
+	conflicts    int      // created files whose names are already taken
+	existing     int      // conflicts with a file of the user
+	failedFiles  int      // folders with the files of failed runs, as far as the user knows of them
+	firstSkipped *uint64  // position of the first skipped input; can be nil
+	failedJoined int      // joined tasks that have failed or were cancelled
+}
+
+const (
+	// maxNotices is the number of notices of workers that a job shows.
+	maxNotices = 5
+	// noticeStart is the number of characters in which two notices must differ, because their ends name files and workers.
+	noticeStart = 50
+)
+
+// tellNotice shows the first notice of the workers, and further warnings. A harmless notice must not hide them.
+func (r *resultFile) tellNotice(notice string) {
+	if notice == "" {
+		return
+	}
+	start := fmt.Sprintf("%.*s", noticeStart, notice)
+	matters := len(r.side.noticed) == 0 || strings.HasPrefix(notice, "warning: ")
+	isNew := !slices.Contains(r.side.noticed, start)
+	if matters && isNew && len(r.side.noticed) < maxNotices {
+		r.io.Message("%s", console.Visible(notice))
+		r.side.noticed = append(r.side.noticed, start)
+	}
+}
+
+// takeBeside reports what an outcome has besides a result. It returns true if the outcome has nothing else.
+func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
+	if err != nil {
+		return errors.Is(err, tasks.ErrFileConflict) // endError reports it
+	}
+	if r.display.stderr != nil && o.Stderr != "" {
+		_ = r.lines.flush() // the next write returns the error
+		r.display.stderr(o)
+	}
+	if o.Error != nil && r.side.firstSkipped == nil && errors.Is(o.Error, tasks.ErrSkipped) {
+		r.side.firstSkipped = new(o.Position)
+	}
+	r.side.hasFiles = r.side.hasFiles || o.CreatedBytes > 0
+	if o.Discarded != "" && !r.side.discarded && !r.wantsNoFiles {
+		work.TellDiscarded(r.io, o.Task, o.Discarded)
+		r.side.discarded = true
+	}
+	r.tellNotice(o.Notice)
+	for _, c := range o.Conflicts {
+		r.side.conflicts++
+		if c.Existing {
+			r.side.existing++
+		}
+		switch {
+		case r.side.conflicts > maxReportedInputs:
+		case c.Existing:
+			r.io.Message("%s has created %q, but your file of that name is different; the new one is %q", nameOf(o), c.Name, filepath.Join(r.outDir, c.Path))
+		default:
+			r.io.Message("%s has created %q, but %s uses that name for something else; it is now %q",
+				nameOf(o), c.Name, cmp.Or(c.Holder, "farm"), filepath.Join(r.outDir, c.Path))
+		}
+	}
+	if o.FailedFiles != "" && r.side.failedFiles < maxReportedInputs {
+		r.side.failedFiles++
+		r.io.Message("the files of the failed %s are in %q", nameOf(o), filepath.Join(r.outDir, o.FailedFiles))
+	}
+	if o.Joined && o.Error != nil {
+		r.side.failedJoined++
+		if r.side.failedJoined <= maxReportedInputs {
+			r.io.Message("task %s, which has joined the job, did not succeed: %s", o.Task, failureText(o.Error))
+		}
+	}
+	return o.Joined
+}
+
+// nameOf names an input or a joined task in a message.
+func nameOf(r tasks.InputResult) string {
+	if r.Joined {
+		return "task " + r.Task
+	}
+	return text.Input(r.Position)
+}
+
+// endError returns the error with which the command ends. err is that of the inputs, or nil.
+func (r *resultFile) endError(job string, err error) error {
+	var all []error
+	if err != nil {
+		all = append(all, err)
+	}
+	if n := r.side.failedJoined; n > 0 {
+		all = append(all, fmt.Errorf(`%d joined %s did not succeed: "farm job failures %s" lists the reasons, and "farm job retry %[3]s" runs them again`,
+			n, present.Noun(n, "task"), job))
+	}
+	if n := r.side.conflicts; n > 0 {
+		all = append(all, fmt.Errorf("%w: %s has %d %s; %s",
+			tasks.ErrFileConflict, filepath.Join(r.outDir, tasks.ConflictFolder), n, present.Noun(n, "file"), r.conflictAdvice(job)))
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	for _, further := range all[1:] {
+		r.io.Message("%v", further)
+	}
+	return all[0]
+}

@@ -1,0 +1,79 @@
+package job
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/internal/chunk/bundle"
+	"farm/internal/command/shell"
+	"farm/tasks"
+)
+
+// refuseLostAppends adds a check to a job whose command line has >>. A run that lacks the user's file would begin an
+// empty one, and --out-dir could put that in the place of the rows which earlier jobs have collected.
+func (o *runOptions) refuseLostAppends(ctx context.Context) {
+	hasAppend := strings.Contains(strings.Join(o.Command, " "), ">>")
+	discards := o.DiscardFiles && o.outDir == ""
+	if !hasAppend || o.Here || discards || bundle.Overwrites(ctx) {
+		return
+	}
+	shared, _ := work.SharedFiles(o.shared) // the job reports a wrong --file
+	lacking := ""
+	checkInput, check := o.checkInput, o.check
+	o.checkInput = func(position int64, input json.RawMessage) error {
+		if lacking == "" {
+			lacking = o.lackingAppendix(position, input, shared)
+		}
+		return checkInput(position, input)
+	}
+	o.check = func(ctx context.Context, conn *connect.Connection) error {
+		if lacking != "" && !o.continuesJob(ctx, conn) {
+			return cmdline.UsageErrorf("run: the command appends to %q, but that file does not travel, so each run would begin an empty one. "+
+				"To append to your file, use --here without --out-dir; to collect the rows, leave out >> and append farm's own output; for a new file, write >", lacking)
+		}
+		if check == nil {
+			return nil
+		}
+		return check(ctx, conn)
+	}
+}
+
+// lackingAppendix returns the path of an existing file to which the run of an input would append without having it, or "".
+func (o *runOptions) lackingAppendix(position int64, input json.RawMessage, shared map[string]string) string {
+	line, _ := o.template.Preview(input, position+1) // checkLine reports the error
+	for _, name := range shell.Appends(line) {
+		path := filepath.Join(o.outDir, name)
+		info, err := os.Stat(path)
+		hasContent := err == nil && info.Mode().IsRegular() && info.Size() > 0
+		if hasContent && filepath.IsLocal(name) && !o.travels(name, input, shared) {
+			return path
+		}
+	}
+	return ""
+}
+
+// travels reports whether the run of an input can receive a file.
+func (o *runOptions) travels(name string, input json.RawMessage, shared map[string]string) bool {
+	sent, _ := o.filesOfInput(input) // the job reports the error
+	for in, from := range shared {
+		sent = append(sent, in, from) // see work.AddOwnPaths
+	}
+	return slices.ContainsFunc(sent, func(path string) bool { return overlap(filepath.Clean(path), name) })
+}
+
+// continuesJob reports whether the job of --id exists.
+func (o *jobOptions) continuesJob(ctx context.Context, conn *connect.Connection) bool {
+	if o.ID == "" {
+		return false
+	}
+	_, err := conn.JobHandle(o.ID).Get(ctx)
+	return !errors.Is(err, tasks.ErrNotFound)
+}

@@ -1,0 +1,194 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/command/named"
+	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
+	"farm/tasks"
+)
+
+// retryOptions are the flags of "farm job retry".
+type retryOptions struct {
+	tasks.RetryOptions
+	// Timeout only raises a limit. Scripts also pass it as the time that the command has to reach the farm, as with
+	// other verbs, and such a time must not end their inputs.
+	Timeout time.Duration
+	// attemptTimeout replaces the limit.
+	attemptTimeout time.Duration
+}
+
+func (a *actions) jobRetryCommand() *cli.Command {
+	var o retryOptions
+	var ignored []string
+	flags := cmdline.OptionFlags(&o)
+	cmdline.Reword(flags, "timeout", "stop an attempt that takes longer than `TIME` (default: 10m)",
+		"raise the time limit of an attempt to `TIME`. Inputs with a higher limit, or without one, stay as they are")
+	flags = append(flags, retryLimitFlag(), raiseRetriesFlag(),
+		cmdline.RepeatedFlag("ignore-changes", "for a job with --here: keep its results although the files that match `PATTERN` have changed; may be repeated", &ignored),
+		cmdline.DurationFlag("attempt-timeout", "set the time limit of an attempt to `TIME`, even if that is less than before", &o.attemptTimeout))
+	return &cli.Command{
+		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(flags...),
+		Description: "Run each failed or cancelled input again, and fold the result if the job has a fold. Existing results stay, and " +
+			"each input counts once. The inputs continue from their checkpoints, and keep their options except for the CPUs, the memory, the retries and the time limit. " +
+			"For a stage of a pipeline, the command retries all stages, the earliest first; new limits apply to that stage and the earlier ones. " +
+			"\"farm job wait\" waits for the end. A job that has not received the end of its input is refused: repeat its \"farm map\" with --id instead.",
+		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			if err := cmdline.CheckOptions("job retry", &o); err != nil {
+				return err
+			}
+			if o.Timeout != 0 && o.attemptTimeout != 0 {
+				return cmdline.UsageErrorf("job retry: use either --timeout or --attempt-timeout")
+			}
+			return cmdline.ForEach(named.WithCheckedRetries(ctx, ignored), a.io, args, func(ctx context.Context, id string) (func() error, error) {
+				return a.retryJob(ctx, conn, c, &o, id)
+			})
+		}),
+	}
+}
+
+// retryJob retries one job, and returns a function that prints the outcome.
+func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli.Context, o *retryOptions, id string) (func() error, error) {
+	if err := changeFailureLimit(ctx, conn, c, id); err != nil {
+		return nil, err
+	}
+	if err := raiseRetries(ctx, conn, c, id); err != nil {
+		return nil, err
+	}
+	before, err := conn.InspectJob(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if len(before.Stages()) > 0 {
+		return a.retryPipeline(ctx, conn, c, o, before)
+	}
+	timeout, err := a.newTimeout(ctx, conn, o, before)
+	if err != nil {
+		return nil, err
+	}
+	a.farm.WarnOfLater(ctx, conn.Client, before)
+	j, err := conn.RetryJobWithTimeout(ctx, id, o.RetryOptions, timeout)
+	changesLimits := timeout != 0 || o.RetryOptions != tasks.RetryOptions{} || c.IsSet("retries")
+	if errors.Is(err, tasks.ErrIncomplete) && changesLimits {
+		return nil, fmt.Errorf("%w; that command can raise --timeout, --retries, --memory and --cpus", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if j.Disturbed != "" && j.Retries == before.Retries {
+		return nil, j.FoldError()
+	}
+	return func() error {
+		retried := j.Retries > before.Retries
+		if !retried && j.Finished.IsZero() {
+			a.io.Message(`job %s has no failed inputs, so nothing runs again; to change the options of those that wait, first use "farm job cancel %[1]s"`, id)
+		}
+		if retried && before.StopAfter > 0 && before.Stopped != "" && !c.IsSet("max-failures") {
+			a.io.Message("job %s has stopped at its limit of failures, and stops there again if the same inputs fail; --max-failures -1 runs all inputs", id)
+		}
+		if retried && before.Folder != "" {
+			a.tellOfBatchEnvironment(ctx, conn, id)
+		}
+		return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.io.Message("job %s is %s: %s inputs done", j.ID, j.State, view.DoneText(j)) })
+	}, nil
+}
+
+// retryPipeline is retryJob for a job from InspectJob that is in a pipeline. The farm retries all stages.
+func (a *actions) retryPipeline(ctx context.Context, conn *connect.Connection, c *cli.Context, o *retryOptions, before *tasks.Job) (func() error, error) {
+	for _, stage := range connect.StagesBefore(before) {
+		if stage.State == "succeeded" {
+			continue
+		}
+		if err := raiseRetries(ctx, conn, c, stage.ID); err != nil {
+			return nil, err
+		}
+	}
+	rounds := map[string]uint64{}
+	for _, stage := range before.Stages() {
+		rounds[stage.ID] = stage.Retries
+		a.farm.WarnOfLater(ctx, conn.Client, stage)
+	}
+	options := o.RetryOptions
+	options.LeastTimeout = o.Timeout // the stages can have different limits
+	j, err := conn.RetryJobWithTimeout(ctx, before.ID, options, o.attemptTimeout)
+	if err != nil {
+		return nil, err
+	}
+	isRetried := func(stage *tasks.Job) bool { return stage.Retries > rounds[stage.ID] }
+	retried := slices.ContainsFunc(j.Stages(), isRetried)
+	if j.Disturbed != "" && !retried {
+		return nil, j.FoldError()
+	}
+	return func() error {
+		if !retried {
+			a.io.Message("the pipeline of job %s has no failed inputs, so nothing runs again", j.ID)
+		}
+		return a.io.PrintObject(c.Bool("json"), view.Job(j), func() {
+			for _, stage := range j.Stages() {
+				a.io.Message("job %s is %s: %s inputs done", stage.ID, stage.State, view.DoneText(stage))
+			}
+		})
+	}, nil
+}
+
+// newTimeout returns the time limit for the retried inputs of a job, or 0 if they keep theirs.
+func (a *actions) newTimeout(ctx context.Context, conn *connect.Connection, o *retryOptions, j *tasks.Job) (time.Duration, error) {
+	if o.Timeout == 0 {
+		return o.attemptTimeout, nil
+	}
+	limit, err := highestTimeout(ctx, conn, j)
+	if err != nil {
+		return 0, err
+	}
+	const remedy = "--timeout only raises a limit, and --attempt-timeout sets one"
+	switch {
+	case limit == taskopts.NoTimeLimit:
+		a.io.Message("the inputs of job %s still have no time limit: %s", j.ID, remedy)
+	case limit > o.Timeout:
+		a.io.Message("the inputs of job %s keep their time limit of %v: %s", j.ID, limit, remedy)
+	default:
+		return o.Timeout, nil
+	}
+	return 0, nil
+}
+
+// highestTimeout returns the highest time limit among the first task of a job and its newest failed and cancelled
+// tasks, whose limits an earlier retry can have changed. The tasks of the fold do not count.
+func highestTimeout(ctx context.Context, conn *connect.Connection, j *tasks.Job) (highest time.Duration, err error) {
+	first, err := conn.MapOptions(ctx, j.ID)
+	if err != nil {
+		return 0, err
+	}
+	if first != nil {
+		highest = taskopts.TimeLimit(first.Timeout, j.Kind == string(kinds.Command))
+	}
+	for _, state := range []tasks.State{tasks.Failed, tasks.Cancelled} {
+		newest, err := conn.List(ctx, tasks.Filter{Job: j.ID, State: state, Limit: 1})
+		if err != nil {
+			return 0, err
+		}
+		for _, t := range newest {
+			t, err := conn.Get(ctx, t.ID)
+			if errors.Is(err, tasks.ErrNotFound) {
+				continue
+			}
+			if err != nil {
+				return 0, err
+			}
+			if ofFold := first != nil && t.Namespace != ""; !ofFold {
+				highest = max(highest, taskopts.TimeLimit(t.Options.Timeout, t.Kind == string(kinds.Command)))
+			}
+		}
+	}
+	return highest, nil
+}

@@ -1,0 +1,54 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/internal/namespace"
+	"farm/tasks"
+)
+
+// loadFold reads and checks the source of the fold. Without one, the namespace must have the function.
+func (a *actions) loadFold(o *runOptions) (work.Source, error) {
+	if o.foldFile == "" {
+		if o.FoldCall != "" {
+			o.check = o.checkFoldFunction
+		}
+		return work.Source{Name: "command"}, nil
+	}
+	src, err := work.ReadSource(a.io, o.foldFile)
+	if err != nil {
+		return src, err
+	}
+	if _, err := src.CheckProgram("", o.FoldCall); err != nil {
+		return src, work.TaskEnd(a.io, src, nil, err, "")
+	}
+	o.Source = src.Text
+	return src, nil
+}
+
+// checkFoldFunction returns an error if the namespace of the fold lacks its function.
+func (o *runOptions) checkFoldFunction(ctx context.Context, conn *connect.Connection) error {
+	items, err := conn.Namespace(o.FoldNamespace).Items(ctx)
+	switch {
+	case errors.Is(err, tasks.ErrLimit): // the fold itself finds out
+		return nil
+	case err != nil && !errors.Is(err, tasks.ErrNotFound):
+		return err
+	}
+	declarations, err := namespace.Declarations(items)
+	if err != nil || slices.ContainsFunc(declarations, func(d namespace.DeclInfo) bool { return d.Key == o.FoldCall }) {
+		return err
+	}
+	variables, err := namespace.List(items)
+	if err != nil || slices.ContainsFunc(variables, func(v namespace.VarInfo) bool { return v.Name == o.FoldCall && strings.HasPrefix(v.Type, "func") }) {
+		return err
+	}
+	return cmdline.UsageErrorf("run: namespace %s has no function %s; name the file that declares it with --fold-source FILE.go, or first run \"farm submit --ns %s FILE.go\"",
+		o.FoldNamespace, o.FoldCall, o.FoldNamespace)
+}

@@ -1,0 +1,231 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/remote"
+	"farm/cmd/farm/internal/remote/slurm"
+	"farm/internal/work/kinds"
+	"farm/internal/work/label"
+	"farm/tasks"
+)
+
+// jobIdleExit is the time without a task after which a job gives an allocation back.
+const jobIdleExit = "1m"
+
+// sharingPause is the time between two looks for shared workers. An idle one stays for five minutes by default.
+const sharingPause = 30 * time.Second
+
+// requireSlurm lets a job with --slurm require the labels of its workers, so that the login machine runs no input.
+func (o *jobOptions) requireSlurm() error {
+	if err := cmp.Or(o.slurm.Check(o.verb, o.hosts), o.checkOwnAllocation()); err != nil || !o.slurm.Used {
+		return err
+	}
+	labels := o.slurm.Labels()
+	maps.Copy(labels, o.Labels)
+	if !maps.Equal(labels, o.slurm.Labels()) || len(o.Grants) > 0 {
+		return cmdline.UsageErrorf(`%s: the workers of --slurm have no grants and no further labels; "farm worker --slurm" can have both`, o.verb)
+	}
+	o.Labels = labels
+	return nil
+}
+
+// checkOwnAllocation returns an error for flags that do not go with --own-allocation.
+func (o *jobOptions) checkOwnAllocation() error {
+	switch {
+	case !o.ownAllocation:
+	case !o.slurm.Used:
+		return cmdline.UsageErrorf("%s: --own-allocation needs --slurm", o.verb)
+	case o.Speculate != nil && *o.Speculate:
+		return cmdline.UsageErrorf("%s: --speculate needs idle workers, and --own-allocation keeps none; --timeout with --retries repeats a slow input", o.verb)
+	}
+	return nil
+}
+
+// useOwnAllocations prepares a job in which each attempt has an allocation to itself.
+func (o *jobOptions) useOwnAllocations() {
+	o.ownAllocation = true
+	o.Labels[remote.OwnLabel] = remote.OwnValue
+	if o.kind() != kinds.Command { // batches would otherwise grow
+		o.Chunk = max(o.Chunk, 1)
+	}
+}
+
+// tellOfSharing returns the inputs. When a job script gets its second input, it says once what the inputs do not have to themselves.
+func (a *actions) tellOfSharing(o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
+	if !o.slurm.Used || !o.Here || o.ownAllocation || inputs == nil {
+		return inputs
+	}
+	tell := sync.OnceFunc(func() {
+		a.io.Message("warning: the inputs in an allocation share its SLURM_JOB_ID, its cores and its signals; if a script, module or library " +
+			"derives a path or a seed from that ID, or binds threads to cores, add --own-allocation")
+	})
+	return func(yield func(json.RawMessage, error) bool) {
+		isFirst := true
+		for input, err := range inputs {
+			if !isFirst && err == nil {
+				tell()
+			}
+			isFirst = false
+			if !yield(input, err) {
+				return
+			}
+		}
+	}
+}
+
+// startAllocations lets Slurm start workers for a job with a total number of inputs, and waits until Slurm has accepted the
+// options. The returned context ends when no further worker will come. The caller must close a.fleet.
+func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, total int64) (context.Context, error) {
+	if text := o.slurm.GPUWarning(o.CPUs, o.Resources["gpu"]); text != "" && o.kind() == kinds.Command && !o.ownAllocation {
+		a.io.Message("warning: %s", text)
+	}
+	a.warnOfSharedWorkers(ctx, conn, o)
+	cfg := a.fleetConfig(o, label.Format(o.Labels)...)
+	cfg.Flags = append(cfg.Flags, "--idle-exit="+jobIdleExit)
+	cfg.Slurm = o.slurm.Config(o.Labels)
+	cfg.Slurm.Job, cfg.Slurm.Inputs = job, total
+	cfg.Slurm.OneAttempt, cfg.Slurm.OnlyCommands = o.ownAllocation, o.kind() == kinds.Command
+	fleet, err := remote.Start(ctx, conn.Client, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := fleet.AwaitAccepted(ctx); err != nil {
+		fleet.Close()
+		return nil, err
+	}
+	a.fleet = fleet
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		<-fleet.Ended()
+		if j, err := conn.JobHandle(job).Get(ctx); err == nil && !j.Finished.IsZero() { // the command still writes the results
+			<-ctx.Done()
+		}
+		cancel(fleet.Err())
+	}()
+	return ctx, nil
+}
+
+// labelAllocations chooses the label that keeps a job and its allocations together.
+func (o *jobOptions) labelAllocations(ctx context.Context, conn *connect.Connection) error {
+	if !o.slurm.Used {
+		return nil
+	}
+	mark := sha256.Sum256([]byte(cmp.Or(o.ID, rand.Text())))
+	o.Labels[remote.OptionsLabel] = label.ForJob(o.Labels[remote.OptionsLabel], hex.EncodeToString(mark[:8]))
+	if o.ownAllocation {
+		o.useOwnAllocations()
+	}
+	if o.ID == "" {
+		return nil
+	}
+	s, err := conn.Status(ctx)
+	if err != nil {
+		return err
+	}
+	return o.continueInSlurm(ctx, conn, s)
+}
+
+// continueInSlurm takes the labels of the allocations from an existing job. It refuses a job that began without --slurm, if the nodes of
+// the farm would run its inputs.
+func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connection, s *tasks.Status) error {
+	first, _ := conn.MapOptions(ctx, o.ID) // the job need not exist
+	if first == nil {
+		return nil
+	}
+	if first.Labels[remote.OwnLabel] == remote.OwnValue {
+		o.useOwnAllocations()
+	} else if o.ownAllocation {
+		return cmdline.UsageErrorf("%s: job %s began without --own-allocation, and would keep its results from shared workers: "+
+			"use another --id, with which the work would run twice", o.verb, o.ID)
+	}
+	if hash, has := first.Labels[remote.OptionsLabel]; has {
+		o.Labels[remote.OptionsLabel] = hash
+	}
+	if first.Labels[remote.ViaLabel] == remote.ViaSlurm {
+		return nil
+	}
+	isOfNode := func(w tasks.WorkerStatus) bool {
+		return slices.ContainsFunc(s.Nodes, func(n tasks.NodeStatus) bool { return n.ID == w.Node })
+	}
+	if slices.ContainsFunc(s.Workers, isOfNode) {
+		return cmdline.UsageErrorf(`%s: job %s began without --slurm, so its inputs would also run on the nodes of the farm: `+
+			`start "farm dev --no-work" first, or use another --id, with which the work would run twice`, o.verb, o.ID)
+	}
+	return nil
+}
+
+// watchSharedWorkers calls warnOfSharedWorkers after each pause, and once more in stop. Such workers start only when inputs wait,
+// and can end long before the job.
+func (a *actions) watchSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions, pause time.Duration) (stop func()) {
+	stopped := make(chan struct{})
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		for isLast := false; !isLast; {
+			select {
+			case <-stopped:
+				isLast = true
+			case <-time.After(pause):
+			}
+			a.warnOfSharedWorkers(ctx, conn, o)
+		}
+	})
+	return func() {
+		close(stopped)
+		watch.Wait()
+	}
+}
+
+// warnOfSharedWorkers warns once if workers that the command has not started can run the commands of its job.
+func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions) {
+	hash, hasMark := label.Shared(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
+	mayBeOwn := !hasMark && a.fleet != nil
+	if o.kind() != kinds.Command || o.toldOfSharing || mayBeOwn || o.ownAllocation {
+		return
+	}
+	s, err := conn.PeekStatus(ctx, false)
+	if err != nil {
+		return
+	}
+	if i := slices.IndexFunc(s.Workers, func(w tasks.WorkerStatus) bool { return w.Labels[remote.OptionsLabel] == hash }); i >= 0 {
+		o.toldOfSharing = true
+		a.io.Message("warning: worker %s has the same options for Slurm, so it can run inputs too, but without your environment; "+
+			"to keep a new job from it, add an option such as --job-name=NAME to --slurm", s.Workers[i].ID)
+	}
+}
+
+// tellOfBatchEnvironment says how the retried inputs of a job with --here get the same environment as its other inputs.
+func (a *actions) tellOfBatchEnvironment(ctx context.Context, conn *connect.Connection, id string) {
+	first, _ := conn.MapOptions(ctx, id) // the retry has succeeded
+	if first == nil {
+		return
+	}
+	if first.Labels[remote.OwnLabel] == remote.OwnValue {
+		a.io.Message(`job %s began with --own-allocation, so repeat its command with "--id %[1]s"`, id)
+	} else if _, hasMark := label.Shared(remote.OptionsLabel, first.Labels[remote.OptionsLabel]); hasMark {
+		a.io.Message(`job %s began with --slurm, so repeat its command with "--id %[1]s"; "farm worker --slurm" would run its inputs without your environment`, id)
+	}
+}
+
+// awaitSlurm replaces the advice to start a worker with Slurm's reason, which can be empty. Such a wait is normal.
+func awaitSlurm(w *tasks.JobWait, reason string) {
+	if !slurm.LacksWorker(w.Cause) {
+		return
+	}
+	w.Cause, w.Stuck = "Slurm", false
+	if reason != "" {
+		w.Cause += ": " + reason
+	}
+}

@@ -1,0 +1,123 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/remote"
+	"farm/internal/base/sys/localdir"
+	"farm/internal/work/kinds"
+	"farm/internal/work/waiting"
+	"farm/tasks"
+)
+
+// sshLabel is the label of the workers that a job starts.
+const sshLabel = "via=ssh"
+
+func sshFlag(hosts *[]string) cli.Flag {
+	return cmdline.SSHFlag("also work on `HOSTS` while this command runs, such as lab1,me@gpu7; with --label "+sshLabel+" only there", hosts)
+}
+
+// hasFleet reports whether the command starts workers on other machines.
+func (o *jobOptions) hasFleet() bool { return len(o.hosts) > 0 || o.slurm.Used }
+
+// fleetConfig describes the workers that a job starts, which get some labels.
+func (a *actions) fleetConfig(o *jobOptions, labels ...string) remote.Config {
+	flags := []string{"--log-level=warn"}
+	for _, label := range labels {
+		flags = append(flags, "--label="+label)
+	}
+	if kind := o.kind(); kind != kinds.Cell {
+		flags = append(flags, "--allow="+kind.Plural())
+	}
+	return remote.Config{Hosts: o.hosts, Flags: flags, NoSandbox: o.noSandbox, Notify: func(n remote.Notice) { a.io.Message("%s", o.noticeText(n)) }}
+}
+
+// startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The caller must close the fleet.
+func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *jobOptions) (*remote.Fleet, error) {
+	fleet, err := remote.Start(ctx, conn.Client, a.fleetConfig(o, sshLabel))
+	if err != nil {
+		return nil, err
+	}
+	s, err := conn.Status(ctx)
+	canBeginElsewhere := err == nil && slices.ContainsFunc(s.Workers, o.canBeginOn)
+	gaveUp, err := fleet.Await(ctx, canBeginElsewhere)
+	if err != nil {
+		fleet.Close()
+		return nil, err
+	}
+	if gaveUp {
+		a.io.Message("the hosts of --ssh make no progress, so the job begins without them; with --label %s it runs only there", sshLabel)
+	}
+	a.fleet = fleet
+	return fleet, nil
+}
+
+// canBeginOn reports whether a worker may be able to run the job if its hosts stall. The workers that exist decide for which
+// architectures a program is built, so one of them must be like the hosts.
+func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
+	for name, value := range o.Labels {
+		if own, has := w.Labels[name]; !has || own != value {
+			return false
+		}
+	}
+	for name, n := range o.Resources {
+		if w.Offers.Counted[name] < n {
+			return false
+		}
+	}
+	_, hasLocalFarm := localdir.Find()
+	seesFolder := !o.Here || (hasLocalFarm && o.addr == "")
+	likeHosts := o.kind() != kinds.Program || w.Arch == runtime.GOARCH
+	largeEnough := w.Offers.CPUs >= o.CPUs && w.Offers.Memory >= o.Memory
+	takesWork := w.State == "ready" && o.slotsOf([]tasks.WorkerStatus{w}) > 0
+	return takesWork && largeEnough && likeHosts && seesFolder && len(o.Grants) == 0
+}
+
+// workerFlag matches the flags that a worker advises, and that the command of a job can lack.
+var workerFlag = regexp.MustCompile(`--(work-dir|folder-size|no-sandbox)\b`)
+
+// noticeText returns a notice, and says how to follow its advice about a flag of the worker.
+func (o *jobOptions) noticeText(n remote.Notice) string {
+	flag := workerFlag.FindStringSubmatch(n.Text)
+	if flag == nil || (flag[1] == "no-sandbox" && o.kind() == kinds.Command) {
+		return n.String()
+	}
+	variable := "FARM_WORKER_" + strings.ToUpper(strings.ReplaceAll(flag[1], "-", "_"))
+	place := "in ~/.bashrc on that host"
+	if o.slurm.Used {
+		place = "before you start it"
+	}
+	return fmt.Sprintf(`%v (%s is a flag of "farm worker"; for this command, export %s %s)`, n, flag[0], variable, place)
+}
+
+// expectedHosts returns the hosts of --ssh whose workers are on their way.
+func (a *actions) expectedHosts() []string {
+	if a.fleet == nil {
+		return nil
+	}
+	return a.fleet.Expected()
+}
+
+// maxNamedHosts limits the hosts in a remedy.
+const maxNamedHosts = 5
+
+// awaitHosts replaces the advice to start a worker, if the command itself is bringing workers on some hosts.
+func awaitHosts(w *tasks.JobWait, hosts []string) {
+	curable := []waiting.Cause{waiting.NoWorker, waiting.Kind, waiting.Label, waiting.Folder, waiting.CPUs, waiting.Memory, waiting.Resource}
+	if len(hosts) == 0 || !slices.Contains(curable, waiting.Cause(w.Cause)) {
+		return
+	}
+	w.Remedy = "farm is trying to connect " + strings.Join(hosts[:min(len(hosts), maxNamedHosts)], ", ")
+	if more := len(hosts) - maxNamedHosts; more > 0 {
+		w.Remedy += fmt.Sprintf(" and %d more", more)
+	}
+}

@@ -1,0 +1,168 @@
+package job
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/datafile"
+	"farm/internal/base/text/present"
+	"farm/internal/work/names"
+	"farm/tasks"
+)
+
+// This file has what "farm run" and "farm map" do for a stage of a pipeline before it starts. Package tasks checks the earlier jobs.
+
+// piped stands for the job whose ID is on standard input.
+const piped = "-"
+
+// pipeLead is the time by which one command of a pipe can be ahead of another, although the shell starts them together.
+const pipeLead = time.Second
+
+// maxPiped is the number of bytes of standard input that can belong to an ID.
+const maxPiped = 4096
+
+// stageFlags returns the flags that name earlier jobs.
+func (o *jobOptions) stageFlags() []cli.Flag {
+	each, all := "Its output is the standard input, and its created files are in the folder", "with all its outputs in order as standard input, and all its created files"
+	if o.verb == "map" {
+		each, all = "The function gets its result", "and pass all its results as a slice"
+	}
+	return []cli.Flag{
+		cmdline.RepeatedFlag("from", "take the inputs of the earlier `JOB`, and run each as soon as it has succeeded there. "+each+
+			". - reads the ID from standard input; several --from join their jobs", &o.From),
+		cmdline.RepeatedFlag("from-all", "run when the earlier `JOB` has succeeded, "+all+". JOB can be -; may be repeated", &o.FromAll),
+		cmdline.RepeatedFlag("after", "run when the earlier `JOB` has succeeded, without its results. JOB can be -; may be repeated", &o.After),
+	}
+}
+
+// earlierJobs returns the values of the flags for earlier jobs.
+func (o *jobOptions) earlierJobs() []string { return slices.Concat(o.From, o.FromAll, o.After) }
+
+// readStage checks the flags for earlier jobs against those for inputs, and decides where the inputs come from.
+func (o *jobOptions) readStage(c *cli.Context) error {
+	in := &o.inputs
+	in.stdinHasID = slices.Contains(o.earlierJobs(), piped)
+	o.getsProducts = len(o.From)+len(o.FromAll) > 0
+	in.fromFarm = len(o.From) > 0 || (o.getsProducts && o.verb == "map")
+	switch {
+	case slices.Contains(o.earlierJobs(), ""):
+		return cmdline.UsageErrorf("%s: the ID of an earlier job is empty; the command that was to print it has failed", o.verb)
+	case !in.fromFarm:
+		return nil
+	case in.named && len(o.From) > 0:
+		return cmdline.UsageErrorf("%s: --from takes the inputs of the earlier job, so leave out --in, --files and --grid; "+
+			"--from-all and --after go with inputs of a command's own", o.verb)
+	case in.named:
+		return cmdline.UsageErrorf("map: with --from-all the function gets the results in place of an input, so leave out --in, --files and --grid; " +
+			"--from adds the result of each input of another job")
+	}
+	return refuseDataFlags(o.verb, c, "an earlier job")
+}
+
+// followPipe replaces - among the earlier jobs by the ID on standard input. It reads to the end, so a command never starts before the
+// earlier one has succeeded in submitting its job. The caller must call release when it no longer needs the farm.
+func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func(), err error) {
+	read := func() error {
+		o.pipeBegan = time.Now().Add(-pipeLead)
+		id, err := a.readID(ctx, o.verb)
+		o.pipedJob = id
+		for _, jobs := range [][]string{o.From, o.FromAll, o.After} {
+			for i := range jobs {
+				if jobs[i] == piped {
+					jobs[i] = id
+				}
+			}
+		}
+		return err
+	}
+	switch {
+	case !o.inputs.stdinHasID:
+		return func() {}, nil
+	case o.inputs.fromStdin():
+		return nil, cmdline.UsageErrorf("%s: standard input has the ID of the earlier job, so name the inputs with --in FILE, --files or --grid, "+
+			"or take those of that job with --from", o.verb)
+	case o.noSandbox: // it needs a farm of its own
+		return func() {}, read()
+	}
+	return a.farm.FollowPipe(ctx, o.addr, read)
+}
+
+// readID returns the one word on standard input.
+func (a *actions) readID(ctx context.Context, verb string) (string, error) {
+	if a.io.InTerm {
+		return "", cmdline.UsageErrorf("%s: - reads the ID of a job from a pipe, as in: farm run --detach ... | farm %[1]s --from - ...", verb)
+	}
+	var data []byte
+	done := make(chan error, 1)
+	go func() { // a read cannot be interrupted
+		var err error
+		data, err = io.ReadAll(io.LimitReader(a.io.In, maxPiped))
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if err != nil {
+			return "", err
+		}
+	case <-ctx.Done():
+		return "", context.Cause(ctx)
+	}
+	switch words := strings.Fields(string(data)); {
+	case len(words) == 0:
+		return "", cmdline.UsageErrorf("%s: standard input has no ID of a job, so nothing runs; the command before this one must succeed, with --detach", verb)
+	case len(words) > 1 || strings.HasPrefix(words[0], "{"):
+		return "", cmdline.UsageErrorf("%s: standard input must have only the ID of one job, but begins with %s; "+
+			"the command before this one needs --detach, without --json or --preview", verb, names.Quote(strings.TrimSpace(string(data))))
+	default:
+		return words[0], nil
+	}
+}
+
+// checkStage makes the checks of a stage that only the command can make. It counts the inputs that come from the farm.
+func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, o *jobOptions, in *datafile.Inputs) error {
+	for i, id := range o.earlierJobs() {
+		j, err := conn.JobHandle(id).Get(ctx)
+		if err != nil {
+			return nil //nolint:nilerr // the map explains it
+		}
+		if o.hasFleet() && j.Finished.IsZero() {
+			return cmdline.UsageErrorf(`%s: the workers of %s would serve only this stage, but job %s has not ended. Start "farm worker %[2]s" for the whole `+
+				`pipeline and leave the flag out here, or run the earlier stages to their end first`, o.verb, o.slurm.FleetFlag(), id)
+		}
+		if i == 0 && len(o.From) > 0 {
+			in.Total = int64(j.Inputs)
+		}
+		if err := a.farm.ContinueHeld(ctx, conn.Client, j); err != nil {
+			return err
+		}
+	}
+	if !o.inputs.fromFarm || o.checkInput == nil {
+		return nil
+	}
+	return o.inputs.checkAll(ctx, conn.Map(o.Map, nil).Inputs(ctx), o.checkInput)
+}
+
+// previewStage passes the first inputs of a stage to show. It creates no farm.
+func (a *actions) previewStage(ctx context.Context, o *jobOptions, show func(iter.Seq2[json.RawMessage, error]) error) error {
+	a.farm.OnlyReads = true
+	conn, err := a.farm.Connect(ctx, o.addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if len(o.From) > 0 {
+		if j, err := conn.JobHandle(o.From[0]).Get(ctx); err == nil {
+			a.io.Message("the job has the %d %s of job %s", j.Inputs, present.Noun(int(j.Inputs), "input"), j.ID)
+		}
+	}
+	return show(datafile.Head(conn.Map(tasks.Map{From: o.From, FromAll: o.FromAll}, nil).Inputs(ctx)))
+}

@@ -1,0 +1,154 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text"
+	"farm/internal/base/text/present"
+	"farm/tasks"
+)
+
+// skippedError returns the error of a stage that has skipped the input at a position. It names the first cause, and the ways on.
+func skippedError(ctx context.Context, conn *connect.Connection, stage string, position uint64) error {
+	retry := fmt.Sprintf(`"farm job retry %s" finishes the whole pipeline`, stage)
+	job, cause, err := conn.JobHandle(stage).FirstCause(ctx, position)
+	switch {
+	case err != nil:
+		return fmt.Errorf("job %s has skipped %s, for which an earlier job had no result; %s", stage, text.Input(position), retry)
+	case cause == nil:
+		return fmt.Errorf(`job %s has not run, because job %s has not succeeded; "farm job show %[2]s" has the reason`, stage, job)
+	case errors.Is(cause, tasks.ErrCancelled):
+		return fmt.Errorf("job %s lacks results, because %s was cancelled in job %s; %s", stage, describeFailed(cause), job, retry)
+	}
+	if j, err := conn.InspectJob(ctx, job); err == nil { // a generated ID does not tell the user which stage it is
+		job += " (" + console.Visible(shortenText(cmp.Or(j.Command, j.Call))) + ")"
+	}
+	reason := failureText(cause.Err)
+	if cause.Err != nil && cause.Err.Kind == "exit" { // its message has that word
+		reason = cause.Err.Message
+	}
+	return fmt.Errorf("job %s lacks results, because %s has failed in job %s: %s\nAfter a repair, repeat the pipeline. After a passing fault, %s",
+		stage, describeFailed(cause), job, strings.TrimSpace(reason), retry)
+}
+
+// describeFailed names what has failed, with the value of an input.
+func describeFailed(e *tasks.InputError) string {
+	switch {
+	case e.Fold:
+		return "the fold"
+	case e.Joined:
+		return "task " + e.Task
+	case len(e.Input) == 0 || string(e.Input) == "null":
+		return text.Input(e.Position)
+	}
+	return fmt.Sprintf("%s, %s,", text.Input(e.Position), shortenText(string(e.Input)))
+}
+
+// withFirstCause returns the error of a job with failed inputs. If it has skipped one of them, that error names the first cause.
+func (a *actions) withFirstCause(ctx context.Context, conn *connect.Connection, job string, r *resultFile, failed error) error {
+	if r.side.firstSkipped == nil {
+		return failed
+	}
+	a.io.Message("%v", failed)
+	return skippedError(ctx, conn, job, *r.side.firstSkipped)
+}
+
+// adviseEndOfStage is adviseEarlyEnd for a stage that has all its inputs. It reports false for any other job.
+func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection, id string) bool {
+	isDetached := detached(ctx)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	j, err := conn.InspectJob(ctx, id)
+	if err != nil || !j.IsStage() || j.Incomplete != "" {
+		return false
+	}
+	if isDetached {
+		a.io.Message(`job %s continues with its pipeline whenever the farm runs; "farm job results %[1]s" prints its results`, id)
+	} else {
+		a.io.Message(`cancelled job %s; "farm job retry %[1]s" continues it`, id)
+	}
+	return true
+}
+
+// leaveEarlierJobs deals with the earlier jobs that have not ended when the command of a stage ends, with the error failure or nil.
+//
+// Usually they go on, and the command names them. But after Ctrl-C or an error, the user will repeat the pipe. So the command cancels
+// the jobs of a pipe that would then be in the way: on a local farm that stops now, they would run ahead of the new jobs at
+// its next start, and with --here they would write the same files. A job that another stage waits for always goes on. So does one that
+// is older than the pipe, such as a job in a variable of the shell, because the repeated pipe needs it.
+func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection, o *jobOptions, failure error) {
+	if detached(ctx) || errors.Is(failure, tasks.ErrUnavailable) || (o.detach && failure == nil) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	var running, cancelled []string
+	for _, id := range o.earlierJobs() {
+		j, err := conn.InspectJob(ctx, id)
+		if err != nil { // the map itself has reported it
+			continue
+		}
+		for _, earlier := range slices.Backward(append(connect.StagesBefore(j), j)) {
+			if !goesOn(earlier) || slices.Contains(running, earlier.ID) {
+				continue
+			}
+			isOfPipe := id == o.pipedJob && earlier.Created.After(o.pipeBegan)
+			isInTheWay := failure != nil && isOfPipe && (conn.IsTemporary() || earlier.Folder != "")
+			if isInTheWay && !mayBeAwaited(ctx, conn, earlier.ID, cancelled) {
+				a.cancelJob(ctx, conn, earlier.ID)
+				cancelled = slices.Insert(cancelled, 0, earlier.ID)
+			} else {
+				running = slices.Insert(running, 0, earlier.ID)
+			}
+		}
+	}
+	list := func(ids []string) string { return present.Noun(len(ids), "job") + " " + strings.Join(ids, ", ") }
+	if len(cancelled) > 0 {
+		a.io.Message("cancelled the earlier %s of the pipe", list(cancelled))
+	}
+	if len(running) > 0 {
+		where := "still running in the farm"
+		if conn.IsTemporary() {
+			where = "to be continued when a farm runs in this folder"
+		}
+		a.io.Message(`%s: the earlier %s; "farm job cancel %s" ends that work`, where, list(running), strings.Join(running, " "))
+	}
+}
+
+// mayBeAwaited reports whether a stage besides the cancelled ones waits for a job, or whether the farm does not tell.
+// Only the job itself lists all its branches.
+func mayBeAwaited(ctx context.Context, conn *connect.Connection, id string, cancelled []string) bool {
+	j, err := conn.InspectJob(ctx, id)
+	return err != nil || slices.ContainsFunc(j.Stages(), func(later *tasks.Job) bool {
+		return goesOn(later) && !slices.Contains(cancelled, later.ID) && slices.Contains(slices.Concat(later.Earlier()), id)
+	})
+}
+
+// goesOn reports whether a job has neither ended nor begun to end.
+func goesOn(j *tasks.Job) bool { return j.Finished.IsZero() && !j.Cancelling && j.Stopped == "" }
+
+// tellOfPipeline reports at the end of a stage what the jobs of its pipeline have reused.
+func (a *actions) tellOfPipeline(ctx context.Context, conn *connect.Connection, id string) {
+	j, err := conn.InspectJob(ctx, id)
+	if err != nil { // the map itself reports a farm that does not answer
+		return
+	}
+	for _, stage := range append(connect.StagesBefore(j), j) {
+		if stage.Reuse && (stage.ID == id || !stage.Finished.IsZero()) {
+			a.io.Message("job %s: reused %s", stage.ID, reuseText(stage))
+		}
+		if stage.Reused > 0 && stage.ID != id {
+			a.warnOfChangedFile(ctx, conn, stage.ID)
+		}
+	}
+	if j.Reused > 0 {
+		a.warnOfRefresh(ctx, conn, id)
+	}
+}

@@ -1,0 +1,72 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/internal/base/text/present"
+	"farm/internal/work/resources"
+	"farm/tasks"
+)
+
+const (
+	// notableBytes is the smallest amount of stored data that the command reports at the end of a job.
+	notableBytes = 256 << 20
+	// namedBytes is the least part of that space that the note names.
+	namedBytes = 1 << 20
+	// storedTimeout limits the questions for the note.
+	storedTimeout = 10 * time.Second
+)
+
+// These constants repeat rules of the scheduler.
+const (
+	day        = 24 * time.Hour
+	usualKeep  = 7 * day // of a finished task
+	spareBytes = 2 << 30 // of shared files that stay for a day after their job has succeeded
+)
+
+// tellStored tells how much space a job keeps, if that is notable. The note is left out if the farm does not answer.
+func (a *actions) tellStored(ctx context.Context, conn *connect.Connection, id string) {
+	ctx, cancel := context.WithTimeout(ctx, storedTimeout)
+	defer cancel()
+	j, err := conn.InspectJob(ctx, id)
+	if err != nil || j.StoredBytes+spareOf(j) < notableBytes {
+		return
+	}
+	first, err := conn.MapOptions(ctx, id)
+	if err == nil && first != nil {
+		a.io.Message("%s", storedText(j, cmp.Or(first.Keep, usualKeep)))
+	}
+}
+
+// spareOf returns the size of the shared files that a job has released, but that the farm still has.
+func spareOf(j *tasks.Job) int64 {
+	if j.State != "succeeded" || j.SharedBytes > spareBytes {
+		return 0
+	}
+	return j.SharedBytes
+}
+
+// storedText describes the space of a job whose tasks stay for the time keep.
+func storedText(j *tasks.Job, keep time.Duration) string {
+	kept := fmt.Sprintf("%s in the farm for %s", resources.FormatSize(j.StoredBytes), keepText(keep))
+	switch spare := spareOf(j); {
+	case spare < namedBytes:
+	case j.StoredBytes < namedBytes:
+		kept = resources.FormatSize(spare) + " of shared files in the farm for a day"
+	default:
+		kept += ", and " + resources.FormatSize(spare) + " of shared files for a day"
+	}
+	return fmt.Sprintf(`job %s keeps up to %s; "farm job remove %[1]s" frees that space`, j.ID, kept)
+}
+
+func keepText(keep time.Duration) string {
+	if keep%day != 0 {
+		return keep.String()
+	}
+	days := int(keep / day)
+	return fmt.Sprint(days, " ", present.Noun(days, "day"))
+}

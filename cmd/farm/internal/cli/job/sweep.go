@@ -1,0 +1,125 @@
+package job
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/datafile"
+	"farm/internal/tables/grid"
+	"farm/internal/tables/records"
+)
+
+// fileColumn is the name of the path in an input that has a file and other values.
+const fileColumn = "file"
+
+// sweep has the inputs that --files and --grid describe: each file with each combination of values.
+type sweep struct {
+	patterns []string
+	axes     []*grid.Axis
+	asText   bool // the values stay as the user has typed them
+	inPlace  bool // no file travels, so the paths stay as the patterns give them
+
+	// open sets these fields if there are patterns. They are as in tasks.Map.
+	dir     string
+	filesOf func(json.RawMessage) ([]string, error)
+}
+
+// flags returns the flags that fill s.
+func (s *sweep) flags() []cli.Flag {
+	return []cli.Flag{
+		&cli.GenericFlag{Name: "grid", Usage: "make an input for each value in `NAME=VALUES`: a list such as a,b, or a range such as 1..100 or 0..1..0.25. Several --grid give all combinations",
+			Value: cmdline.Setter(func(text string) error {
+				a, err := grid.Parse(text)
+				s.axes = append(s.axes, a)
+				return err
+			})},
+		&cli.GenericFlag{Name: "files", Usage: "make an input for each file that matches `PATTERN`, such as 'photos/**/*.jpg', or for each folder " +
+			"if it ends with a slash, as in 'cases/*/'; may be repeated. The input is the relative path, and the content travels with it",
+			Value: cmdline.Setter(func(text string) error {
+				s.patterns = append(s.patterns, text)
+				if text == "" {
+					return errors.New("is not a pattern")
+				}
+				return nil
+			})},
+	}
+}
+
+func (s *sweep) given() bool { return len(s.patterns)+len(s.axes) > 0 }
+
+// flag returns the flag for messages.
+func (s *sweep) flag() string {
+	if len(s.axes) == 0 {
+		return "--files"
+	}
+	return "--grid"
+}
+
+// open checks the values against the type of the inputs, which can be nil, and finds the files.
+func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in datafile.Inputs, err error) {
+	t := o.Type
+	var names []string
+	for _, a := range s.axes {
+		names = append(names, a.Name)
+	}
+	axes := s.axes
+	if len(s.patterns) > 0 {
+		var paths []string
+		if s.inPlace {
+			paths, err = datafile.SelectInPlace(streams, s.patterns)
+		} else {
+			s.dir, paths, err = datafile.Select(streams, s.patterns)
+		}
+		if err != nil {
+			return in, err
+		}
+		for i, path := range paths {
+			if path[0] == '-' { // a command would take it for an option
+				paths[i] = "./" + path
+			}
+		}
+		if len(axes) == 0 && (t == nil || t.Kind == records.Any) {
+			t = &records.Type{Kind: records.String}
+		}
+		axes = slices.Insert(slices.Clone(axes), 0, grid.Texts(nameOfPath(t, names), paths))
+		names = slices.Insert(names, 0, axes[0].Name)
+		if c, err := records.NewColumns(names, t, nil); err == nil && c.Type(0).Kind != records.String && c.Type(0).Kind != records.Any {
+			return in, cmdline.UsageErrorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", c.Type(0).Name)
+		}
+	}
+	g, err := grid.New(axes, grid.Options{Type: t, AsText: s.asText, Missing: o.Missing, DurationUnit: o.DurationUnit})
+	if errors.Is(err, records.ErrLimit) {
+		return in, refusedIfLimit(err)
+	}
+	if err == nil {
+		err = t.RequireValues(names, o.Zero)
+	}
+	if err != nil {
+		return in, cmdline.UsageErrorf("%s: %v", s.flag(), err)
+	}
+	if len(s.patterns) > 0 {
+		s.filesOf = func(input json.RawMessage) ([]string, error) {
+			return []string{strings.TrimPrefix(records.CellOf(g.Columns.Value(input, 0)).Text, "./")}, nil
+		}
+	}
+	return datafile.Inputs{Lines: g.Inputs, Total: g.Len()}, nil
+}
+
+// nameOfPath returns the name of the parameter or field that gets the path of a file: the only string
+// to which none of the other names belongs, or else fileColumn.
+func nameOfPath(t *records.Type, others []string) string {
+	if t == nil {
+		return fileColumn
+	}
+	free := slices.DeleteFunc(t.Unfilled(others), func(f records.Field) bool { return f.Type.Kind != records.String })
+	if len(free) != 1 {
+		return fileColumn
+	}
+	return free[0].Name
+}

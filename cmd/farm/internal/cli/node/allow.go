@@ -1,0 +1,76 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"unsafe"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/remote"
+	"farm/internal/work/resources"
+	"farm/internal/worker"
+)
+
+// allowFlags returns the flags for programs and commands.
+func allowFlags(a *worker.Allowance) []cli.Flag {
+	size := func(name, usage string, bytes *int64) cli.Flag {
+		return &cli.GenericFlag{Name: name, Usage: usage, Value: cmdline.Setter(func(text string) (err error) {
+			if *bytes, err = resources.ParseSize(text); err != nil {
+				return fmt.Errorf("is not valid: %w", err)
+			}
+			return nil
+		})}
+	}
+	return []cli.Flag{
+		&cli.GenericFlag{Name: "allow", Usage: "also run `KIND`, programs or commands; may be repeated", Value: cmdline.Setter(func(text string) error {
+			a.Kinds = append(a.Kinds, strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })...)
+			return nil
+		})},
+		cmdline.NoSandboxFlag(&a.NoSandbox),
+		&cli.StringFlag{Name: "sandbox-optional-for", Hidden: true, Destination: &a.SandboxOptionalFor,
+			Usage: "if this system has no sandbox, run the programs and commands of the token `NAME` without it, and refuse all others"},
+		&cli.StringFlag{Name: remote.NoSandboxFlag, Hidden: true, Destination: &a.NoSandboxFor},
+		&cli.StringFlag{Name: remote.JobFlag, Hidden: true, Destination: &a.SlurmJob},
+		&cli.BoolFlag{Name: remote.OneAttemptFlag, Hidden: true, Destination: &a.OneAttempt},
+		cmdline.GrantFlag(&a.Grants),
+		cmdline.PassEnvFlag(&a.PassEnv),
+		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),
+		&cli.GenericFlag{Name: "local-folder", Hidden: true, Usage: "treat `FOLDER`, that of a local farm, like farm's other data", Value: cmdline.Setter(func(path string) error {
+			if _, err := os.Stat(path); err == nil { // --ssh names the paths of its client, which few hosts have
+				a.Secrets = append(a.Secrets, path)
+			}
+			return nil
+		})},
+		&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &a.WorkDir},
+		size("cache-size", "cache up to `SIZE` of programs and shared files (default: 4GiB)", &a.CacheBytes),
+		size("folder-size", "let a program or command write up to `SIZE` into its private folder (default: 16GiB)", &a.FolderBytes),
+	}
+}
+
+// checkHidden returns an error if nothing would keep commands from the paths of --hide.
+func checkHidden(c *cli.Context) error {
+	if c.Bool("no-sandbox") && c.IsSet("hide") {
+		return cmdline.UsageErrorf("--hide needs the sandbox: remove it or --no-sandbox")
+	}
+	return nil
+}
+
+// hideToken keeps the token from programs and commands. tokenFile is the name of the flag with its file. The file of
+// settings can contain the token too.
+func hideToken(c *cli.Context, a *worker.Allowance, tokenFile string) {
+	a.Secrets = append(a.Secrets, c.String(tokenFile), c.String("config"))
+	token := strings.Clone(c.String("token"))
+	if token == "" || c.Context.Value(OwnProcess{}) == nil || c.Set("token", token) != nil {
+		return
+	}
+	// Every process can read the command line, and the arguments are that very memory.
+	for _, arg := range os.Args[1:] {
+		if arg == token || strings.HasSuffix(arg, "-token="+token) {
+			secret := unsafe.Slice(unsafe.StringData(arg), len(arg))[len(arg)-len(token):]
+			copy(secret, strings.Repeat("*", len(secret)))
+		}
+	}
+}

@@ -1,0 +1,200 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/agent"
+	"farm/internal/agent/leaderstream"
+	"farm/internal/agent/leaderstream/uplink"
+	"farm/internal/command/batch"
+	"farm/internal/worker"
+	"farm/tasks"
+)
+
+// Limits of --lifetime and --idle-exit.
+const (
+	minWorkerTime = time.Second
+	maxWorkerTime = 366 * 24 * time.Hour
+)
+
+// outageTimeout is the least time for which a worker with --idle-exit waits for a leader.
+const outageTimeout = 15 * time.Minute
+
+// endReserve is the time in which a worker ends after its --drain-timeout.
+const endReserve = agent.HandOverTime + time.Second
+
+// lifeOptions decide when a worker ends by itself.
+type lifeOptions struct {
+	lifetime time.Duration // 0: no limit
+	idleExit time.Duration // 0: never
+	born     time.Time     // from which lifetime counts; validateLife sets it
+	slurmJob string        // the allocation whose end the lifetime follows; empty if the lifetime is fixed
+}
+
+func (o *lifeOptions) lifeFlags() []cli.Flag {
+	return []cli.Flag{
+		cmdline.DurationFlag("lifetime", "end within `TIME`, and take no task whose --duration is longer than the rest; 0 means no limit (default: until the end of a Slurm allocation)", &o.lifetime),
+		cmdline.DurationFlag("idle-exit", "end after this `TIME` without a task. With --slurm, an idle allocation ends after 5m unless you set it (default: never)", &o.idleExit),
+	}
+}
+
+// validateLife completes the options, and returns the mistakes in them.
+func (o *lifeOptions) validateLife(c *cli.Context) error {
+	o.born = time.Now()
+	err := errors.Join(checkWorkerTime("lifetime", o.lifetime), checkWorkerTime("idle-exit", o.idleExit))
+	text := os.Getenv(batch.EndVariable)
+	if err != nil || c.IsSet("lifetime") || text == "" {
+		return err
+	}
+	seconds, err := strconv.ParseUint(text, 10, 40)
+	if err != nil {
+		return cmdline.UsageErrorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", batch.EndVariable, text)
+	}
+	end := time.Unix(int64(seconds), 0)
+	o.lifetime, o.slurmJob = min(end.Sub(o.born), maxWorkerTime), os.Getenv("SLURM_JOB_ID")
+	if o.lifetime < minWorkerTime {
+		return cmdline.UsageErrorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", batch.EndVariable, end.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+func checkWorkerTime(flag string, d time.Duration) error {
+	if d != 0 && (d < minWorkerTime || d > maxWorkerTime) {
+		return cmdline.UsageErrorf("--%s must be between %v and %d days, or 0 for no limit, not %v", flag, minWorkerTime, maxWorkerTime/(24*time.Hour), d)
+	}
+	return nil
+}
+
+// Reasons for which a worker ends by itself.
+var (
+	errLifetime = errors.New("the end of its lifetime is near")
+	errIdle     = errors.New("it has had no task for the time of --idle-exit")
+)
+
+// serveUntilEnd runs a worker until a signal, its lifetime or its idleness ends it, or the farm refuses it.
+func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, streams *console.Streams, service *serviceNotifier) error {
+	wanted, stop := context.WithCancelCause(ctx) // ends for all reasons but the lifetime
+	defer stop(nil)
+	ctx, expire := context.WithCancelCause(wanted)
+	defer expire(nil)
+	defer streams.OnSignal(func(s os.Signal) bool {
+		// SIGTERM can arrive twice without haste: from a batch system, and from a script that passes it on.
+		if ctx.Err() != nil && s == os.Interrupt {
+			w.EndBy(time.Now())
+		}
+		stop(cmdline.ErrInterrupted)
+		return true
+	})()
+	exit := make(chan struct{})
+	if o.lifetime > 0 {
+		life := o.newLifespan(w)
+		w.EndBy(life.steps.handOver)
+		go func() {
+			at := life.follow(wanted, func() { expire(errLifetime) })
+			time.AfterFunc(time.Until(at), func() { close(exit) })
+		}()
+		o.log.Info("this worker has a lifetime", "lifetime", o.lifetime.Round(time.Second), "ends", o.born.Add(o.lifetime).Format(time.RFC3339))
+	} else if os.Getenv("SLURM_JOB_ID") != "" && os.Getenv(batch.EndVariable) == "" && !o.tunnel.InAllocation() {
+		o.log.Warn("this worker does not know the end of its allocation: set --lifetime, or " + batch.EndVariable)
+	}
+	if o.idleExit > 0 {
+		go func() { stop(awaitIdleness(wanted, w, o.idleExit)) }()
+	}
+	ended := make(chan error, 1)
+	// The drain begins after its announcement, which a worker without tasks could otherwise overtake.
+	running, drain := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer drain(nil)
+	go func() { ended <- w.Run(running) }()
+	for stopping := ctx.Done(); ; {
+		select {
+		case <-stopping:
+			stopping = nil
+			o.log.Info("this worker takes no new tasks, and ends after its running attempts", "reason", endReason(ctx), "timeout", o.drainTimeout)
+			service.stopping()
+			service.send(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (o.drainTimeout + endReserve).Microseconds()))
+			drain(context.Cause(ctx))
+			continue
+		case <-exit:
+		case err := <-ended:
+			if leaderstream.Stopped(err) {
+				o.log.Info("this worker has ended", "reason", "an operator has stopped it")
+				return nil
+			}
+			if err != nil {
+				return fmt.Errorf("worker: %w: %w", tasks.ErrDenied, uplink.Refusal(err))
+			}
+			stop(errors.New("its last attempt has ended")) // an earlier reason stays
+		}
+		if cause := context.Cause(ctx); errors.Is(cause, tasks.ErrUnavailable) {
+			return cause
+		}
+		o.log.Info("this worker has ended", "reason", endReason(ctx))
+		return nil
+	}
+}
+
+// endReason describes why the context of a worker has ended.
+func endReason(ctx context.Context) string {
+	cause := context.Cause(ctx)
+	if errors.Is(cause, cmdline.ErrInterrupted) {
+		return "it was asked to stop"
+	}
+	return cause.Error()
+}
+
+// awaitIdleness returns the reason when a worker has been idle for too long, or nil when ctx ends.
+func awaitIdleness(ctx context.Context, w *worker.Worker, limit time.Duration) error {
+	step := min(limit/10, time.Second)
+	ticks := time.NewTicker(step)
+	defer ticks.Stop()
+	for clock := (idleClock{limit: limit}); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticks.C:
+			if why := clock.advance(w.Stats(), step); why != nil {
+				return why
+			}
+		}
+	}
+}
+
+// idleClock measures for how long a worker has had no task. Time without a leader counts separately, because
+// tasks may be waiting then.
+type idleClock struct {
+	limit    time.Duration
+	idle     time.Duration // with a leader, since the last attempt
+	away     time.Duration // since the last attempt or leader
+	finished uint64        // attempts at the last step
+}
+
+// advance adds a step at whose end the worker has the given figures. It returns a reason if the worker must end.
+func (c *idleClock) advance(s worker.Stats, step time.Duration) error {
+	before := c.finished
+	c.finished = s.Succeeded + s.Failed
+	hasOpenWork := s.Connected && (s.Waiting+s.Unsettled > 0 || s.HasDrafts)
+	switch {
+	case s.Running > 0 || c.finished != before || hasOpenWork:
+		c.idle, c.away = 0, 0
+	case s.Connected:
+		c.idle, c.away = c.idle+step, 0
+	default:
+		c.away += step
+	}
+	switch timeout := max(c.limit, outageTimeout); {
+	case c.idle > c.limit:
+		return errIdle
+	case c.away > timeout:
+		return fmt.Errorf("worker: %w: no leader has answered for %v, so --idle-exit ends this worker", tasks.ErrUnavailable, timeout)
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/console"
+)
+
+// logOptions are the settings of the log of a node or worker.
+type logOptions struct {
+	logLevel, logFormat string
+
+	logQueue *lineQueue // to standard error; nil until logger has succeeded
+}
+
+func (o *logOptions) logFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "log-level", Usage: "log messages from `LEVEL` on: debug, info, warn or error", Value: "info", Destination: &o.logLevel},
+		&cli.StringFlag{Name: "log-format", Usage: "write the log as `FORMAT`, text or json", Value: "text", Destination: &o.logFormat},
+	}
+}
+
+// logger returns the log that the settings describe. A reader that stalls does not stop its callers. Errors begin
+// with verb. endLog must follow.
+func (o *logOptions) logger(verb string, s *console.Streams) (*slog.Logger, error) {
+	var level slog.Level
+	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
+		return nil, cmdline.UsageErrorf("%s: --log-level %q is not debug, info, warn or error", verb, o.logLevel)
+	}
+	if o.logFormat != "text" && o.logFormat != "json" {
+		return nil, cmdline.UsageErrorf("%s: --log-format %q is not text or json", verb, o.logFormat)
+	}
+	direct := slog.New(o.handler(s.Err, slog.LevelWarn))
+	o.logQueue = &lineQueue{to: s.Err, onDropped: func(lines int) {
+		direct.Warn("the log has dropped lines, because its reader was too slow", "lines", lines)
+	}}
+	return slog.New(flushingHandler{o.handler(o.logQueue, level), o.logQueue}), nil
+}
+
+// handler returns a handler for the format of the settings.
+func (o *logOptions) handler(w io.Writer, level slog.Level) slog.Handler {
+	options := &slog.HandlerOptions{Level: level}
+	if o.logFormat == "json" {
+		return slog.NewJSONHandler(w, options)
+	}
+	return slog.NewTextHandler(w, options)
+}
+
+// endLog writes the rest of the log. Later messages follow it, and cannot keep the process from ending.
+func (o *logOptions) endLog(s *console.Streams) {
+	if o.logQueue != nil {
+		o.logQueue.flush()
+		s.Err = flushingWriter{o.logQueue}
+	}
+}
+
+// flushingHandler flushes its queue after an error, because the process may end at once.
+type flushingHandler struct {
+	slog.Handler
+	queue *lineQueue
+}
+
+func (h flushingHandler) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level >= slog.LevelError {
+		defer h.queue.flush()
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+func (h flushingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return flushingHandler{h.Handler.WithAttrs(attrs), h.queue}
+}
+
+func (h flushingHandler) WithGroup(name string) slog.Handler {
+	return flushingHandler{h.Handler.WithGroup(name), h.queue}
+}
+
+// logStart logs the results of prepareProcess and loadSettings that do not prevent a start, and each later SIGHUP.
+func logStart(ctx context.Context, verb string, log *slog.Logger, unprepared, ignored []error) {
+	logHangups(ctx, verb, log)
+	for _, err := range unprepared {
+		log.Warn("the system refuses a setting of this process", "error", err)
+	}
+	for _, reason := range ignored {
+		log.Warn("an environment variable has no effect", "reason", reason)
+	}
+}
+
+// logFailure writes the error that ends the process to a JSON log, in which the usual message would be
+// an invalid line. It returns an error with the same exit code.
+func (o *logOptions) logFailure(log *slog.Logger, message string, err error) error {
+	if err == nil || o.logFormat != "json" {
+		return err
+	}
+	log.Error(message, "error", err)
+	return fmt.Errorf("%w: %w", cmdline.ErrSilent, err)
+}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/internal/base/sys/localdir"
+	"farm/internal/credential"
+	"farm/localfarm"
+)
+
+// findFarm sets the addresses of the worker's farm. Only a worker without any hint of another farm
+// joins the "farm dev" of its folder, so that an empty variable in a script stays an error.
+func (o *workerOptions) findFarm(c *cli.Context) (err error) {
+	if list := c.String("join"); list != "" {
+		o.join, err = connect.SplitAddrs(list)
+		return err
+	}
+	const advice = `name a node of the farm with --join HOST:PORT; "farm node list" shows the addresses`
+	if list := os.Getenv(cmdline.AddrEnv); list != "" && !c.IsSet("join") {
+		if o.join, err = connect.SplitAddrs(list); err != nil {
+			return cmdline.UsageErrorf("worker: %s: %v: %s", cmdline.AddrEnv, err, advice)
+		}
+		return nil
+	}
+	hasSettings := slices.ContainsFunc([]string{"join", "config", "token", "token-file"}, c.IsSet)
+	if hasSettings {
+		return cmdline.UsageErrorf("worker: %s", advice)
+	}
+	dir, _ := localdir.Find()
+	local, err := localfarm.Attach(c.Context, dir)
+	if errors.Is(err, localfarm.ErrNotRunning) {
+		return cmdline.UsageErrorf(`worker: start "farm dev" in this folder, or %s`, advice)
+	}
+	if err != nil {
+		return cmdline.UsageErrorf("worker: %v: %s", err, advice)
+	}
+	defer local.Release()
+	if local.Gated {
+		return cmdline.UsageErrorf(`worker: the farm of this folder ends with the command that has started it: use "farm dev", or %s`, advice)
+	}
+	if own, _ := os.Hostname(); local.Host != "" && local.Host != own {
+		return cmdline.UsageErrorf(`worker: the farm of this folder runs on the machine %s: use "farm worker --ssh" there`, local.Host)
+	}
+	o.join = local.Addrs
+	o.token = credential.Announced(dir, local.Addrs)
+	o.allow.Secrets = append(o.allow.Secrets, dir) // programs and commands must not read the token
+	return nil
+}

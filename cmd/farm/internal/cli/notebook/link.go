@@ -1,0 +1,117 @@
+package notebook
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/internal/base/sys/localdir"
+	"farm/internal/credential"
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+// link implements jupyter.Link. It connects at the first use, so that a kernel starts at
+// once and a farm that does not answer is the error of a cell.
+type link struct {
+	farm *connect.Connector
+	addr string
+	home string // the folder of the local farm that has the notebook's values, or ""
+
+	mu    sync.Mutex
+	conns []*connect.Connection // the last is for new cells; a running cell can still use an earlier one
+	local string                // the folder of the farm if that is a local one
+	// A connection that has started a local farm waits for its other users when it is closed, until this
+	// context ends. Jupyter would kill a kernel that waits.
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+// findLocal returns the folder of the local farm that the kernel uses, or "" for another farm. A notebook
+// that was moved stays with the farm that has its values.
+func (l *link) findLocal() (string, error) {
+	if l.addr == "" && l.home != "" && localdir.IsTrusted(l.home) {
+		return l.home, nil
+	}
+	if credential.OrLogin(l.addr) != "" {
+		return "", nil
+	}
+	dir, _ := localdir.Find()
+	return filepath.Abs(dir)
+}
+
+// LocalFolder returns the folder of the farm of the last Get, or "" if that is not a local one.
+func (l *link) LocalFolder() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.local
+}
+
+// Get returns the client. It starts a local farm if that does not run.
+func (l *link) Get() (_ *tasks.Client, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.conns) == 0 {
+		if l.local, err = l.findLocal(); err != nil {
+			return nil, err
+		}
+	} else if l.local == "" || l.isRunning() {
+		return l.conns[len(l.conns)-1].Client, nil
+	}
+	if l.ctx == nil {
+		l.ctx, l.cancel = context.WithCancel(context.Background())
+	}
+	// A local farm ends with the process that has started it, such as the kernel of another notebook. It
+	// keeps its addresses if they are free, so a running cell finds it again.
+	var conn *connect.Connection
+	if l.local != "" {
+		conn, err = l.farm.ConnectLocal(l.ctx, l.local)
+	} else {
+		conn, err = l.farm.Connect(l.ctx, l.addr)
+	}
+	if err != nil {
+		return nil, err
+	}
+	l.conns = append(l.conns, conn)
+	return conn.Client, nil
+}
+
+// isRunning reports whether a process runs the local farm.
+func (l *link) isRunning() bool {
+	attached, err := localfarm.Attach(l.ctx, l.local)
+	if err == nil {
+		attached.Release()
+	}
+	return !errors.Is(err, localfarm.ErrNotRunning)
+}
+
+// GetRunning is Get that never starts a farm. It returns nil if no farm answers.
+func (l *link) GetRunning(ctx context.Context) *tasks.Client {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.conns) == 0 {
+		conn, err := l.farm.ConnectRunning(ctx, l.addr)
+		if err != nil {
+			return nil
+		}
+		l.conns = append(l.conns, conn)
+	}
+	return l.conns[len(l.conns)-1].Client
+}
+
+// Close closes the connection, and stops a farm that the kernel has started. The next Get looks for the
+// farm and the token again.
+func (l *link) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ctx != nil {
+		l.cancel()
+	}
+	for _, conn := range slices.Backward(l.conns) {
+		conn.Close()
+	}
+	l.conns, l.ctx = nil, nil
+}

@@ -1,0 +1,56 @@
+package ns
+
+import (
+	"context"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/tasks"
+	"farm/tasks/export"
+)
+
+func (a *actions) getCommand() *cli.Command {
+	return &cli.Command{
+		Name: "get", Usage: "print variables of namespaces as JSON, or write them to a table", UsageText: "farm get [flags] NS KEY...",
+		Description: "KEY is the name of a variable; several variables give one object for each namespace. " + connect.SelectionHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is that of Go's encoding/json, " +
+			"but also has the fields in lower case and the rows of matrices. NaN, infinities and complex numbers are strings. " +
+			"A terminal shows only the beginning of a long value. " +
+			"A warning names data that has no JSON, or a type whose own JSON methods only its program can run.",
+		Flags: cmdline.ClientFlags(
+			&cli.BoolFlag{Name: "type", Usage: "print the Go type instead"},
+			&cli.BoolFlag{Name: "stale", Usage: "allow an old value: any node answers from its own copy"},
+			pagesFlag(), outFlag("namespace"), rawCSVFlag()),
+		Action: a.farm.Action(2, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			if writesFile(c) {
+				return a.runOut(ctx, conn, c, args[0], func(v *tasks.View) *export.Request { return export.Get(v, args[1:]...) })
+			}
+			o := getOptions{selection: args[0], key: args[1], showType: c.Bool("type"), stale: c.Bool("stale"), pages: c.Bool("pages"), json: c.Bool("json")}
+			if len(args) > 2 {
+				return a.runGetSeveral(ctx, conn, &o, args[1:])
+			}
+			return a.runGet(ctx, conn, &o)
+		}),
+	}
+}
+
+type getOptions struct {
+	selection string // selection of namespaces, as for Client.Select
+	key       string
+	showType  bool // print the type instead of the value
+	stale     bool
+	pages     bool
+	json      bool
+}
+
+// warnOfMessages warns if the variables may lack the effects of messages. It comes before the read, which a message could
+// miss and still end before a later question.
+func (a *actions) warnOfMessages(ctx context.Context, v *tasks.View) error {
+	warning, err := view.MessageWarning(ctx, v, "farm exec")
+	if warning != "" {
+		a.io.Message("%s", warning)
+	}
+	return err
+}

@@ -1,0 +1,121 @@
+package ns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/internal/base/text/plainjson"
+	"farm/tasks"
+)
+
+// runGetSeveral prints several variables: one object for each namespace, or with --json one line for each variable. As in a
+// table, a namespace can lack a variable that another one has.
+func (a *actions) runGetSeveral(ctx context.Context, conn *connect.Connection, o *getOptions, keys []string) error {
+	if len(slices.Compact(slices.Sorted(slices.Values(keys)))) < len(keys) {
+		return cmdline.UsageErrorf("a variable occurs twice in %s", strings.Join(keys, ", "))
+	}
+	group, err := a.groupToRead(ctx, conn, o.selection, o.stale)
+	if err != nil {
+		return err
+	}
+	var p *severalPrinter
+	options := tasks.ScanOptions{Variables: keys, Pages: o.pages, Repeatable: !tasks.IsSelection(o.selection)}
+	err = group.Scan(ctx, options, func(s *tasks.Scan) error {
+		p = &severalPrinter{valuePrinter{a: a, conn: conn, options: o, scan: s}, keys, make([]bool, len(keys))}
+		return p.read(ctx)
+	})
+	if err != nil {
+		return fmt.Errorf("get %s in %s: %w", strings.Join(keys, ", "), o.selection, err)
+	}
+	if err := p.flush(); err != nil {
+		return err
+	}
+	return cmdline.ReportedFailures(len(p.scan.Names()), p.failed)
+}
+
+// severalPrinter prints the lines of get for several variables.
+type severalPrinter struct {
+	valuePrinter
+	keys    []string
+	isFound []bool // for each key: some namespace has it
+}
+
+// read makes one pass over the scan.
+func (p *severalPrinter) read(ctx context.Context) error {
+	rows := p.scan.Rows(ctx)
+	if p.needsOnlyTypes() {
+		rows = p.scan.Types(ctx)
+	}
+	hasNamespace := false
+	for row, err := range rows {
+		if err != nil {
+			return err
+		}
+		hasNamespace = hasNamespace || row.Exists
+		for _, line := range p.lines(ctx, row) {
+			if err := p.add(line); err != nil {
+				return err
+			}
+		}
+	}
+	if i := slices.Index(p.isFound, false); i >= 0 && hasNamespace {
+		return fmt.Errorf("%w: none of the namespaces has a variable %s", tasks.ErrNotFound, p.keys[i])
+	}
+	return nil
+}
+
+func (p *severalPrinter) needsOnlyTypes() bool { return p.options.showType && !p.options.json }
+
+// lines returns the output for a namespace, or one line with its first error.
+func (p *severalPrinter) lines(ctx context.Context, row *tasks.Row) []valueLine {
+	var lines []valueLine
+	var failed []valueLine
+	for i, x := range row.Values {
+		if row.Exists && errors.Is(x.Err, tasks.ErrNotFound) {
+			continue
+		}
+		p.isFound[i] = p.isFound[i] || row.Exists
+		v, err := &tasks.Variable{Type: x.Type}, x.Err
+		if !p.needsOnlyTypes() {
+			v, err = row.Variable(ctx, i)
+		}
+		if err != nil {
+			failed = append(failed, p.line(ctx, row, nil, err))
+		}
+		lines = append(lines, valueLine{namespace: row.Namespace, key: p.keys[i], variable: v})
+	}
+	switch {
+	case len(failed) > 0:
+		return failed[:1]
+	case p.options.json:
+		return lines
+	}
+	return []valueLine{p.object(row.Namespace, lines)}
+}
+
+// object joins the variables of a namespace into one line, which has their first warning.
+func (p *severalPrinter) object(namespace string, variables []valueLine) valueLine {
+	line := valueLine{namespace: namespace, variable: &tasks.Variable{}}
+	text := []byte{'{'}
+	for i, x := range variables {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = append(plainjson.AppendText(text, x.key), ':')
+		if p.options.showType {
+			text = plainjson.AppendText(text, x.variable.Type)
+		} else {
+			text = append(text, x.variable.JSON...)
+		}
+		if line.variable.Warning == "" {
+			line.key, line.variable.Warning = x.key, x.variable.Warning
+		}
+	}
+	line.text = string(append(text, '}'))
+	return line
+}

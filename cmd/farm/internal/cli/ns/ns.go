@@ -1,0 +1,175 @@
+// Package ns has the commands that read and change namespaces and their variables. They run no
+// cells.
+package ns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/namespace"
+	"farm/internal/work/wording"
+	"farm/tasks"
+)
+
+type actions struct {
+	io   *console.Streams
+	farm *connect.Connector
+}
+
+// Commands returns the commands of this package.
+func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
+	a := &actions{streams, farm}
+	return []*cli.Command{a.setCommand(), a.getCommand(), a.removeVariableCommand(), a.scatterCommand(), a.gatherCommand(), a.nsCommand()}
+}
+
+func (a *actions) nsCommand() *cli.Command {
+	return &cli.Command{
+		Name: "ns", Usage: "list, show, copy, restore and remove namespaces", UsageText: "farm ns VERB [flags] [args]",
+		Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list namespaces", UsageText: "farm ns list [flags] [GLOB]", Flags: cmdline.ClientFlags(),
+				Description: "GLOB selects namespaces by their names, for example 'c*'. It may also be a list (a,b) or a range ('c{0..3}').",
+				Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+					return a.runNsLs(ctx, conn, strings.Join(args, ""), c.Bool("json"))
+				}),
+			},
+			{
+				Name: "show", Usage: "show the content of a namespace", UsageText: "farm ns show [flags] NS", Flags: cmdline.ClientFlags(),
+				Description: "For a single namespace, the report includes its timers and failed messages. For an object it also has the values of small fields, and the latest calls. " +
+					connect.SelectionHelp + " A line with its name then precedes the content of each namespace.",
+				Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+					return a.runNsShow(ctx, conn, args[0], c.Bool("json"))
+				}),
+			},
+			a.nsRemoveCommand(), a.nsHistoryCommand(), a.nsRestoreCommand(), a.nsUndoCommand(), a.nsForkCommand(), a.nsExportCommand(), a.nsImportCommand(),
+		},
+	}
+}
+
+func (a *actions) runNsLs(ctx context.Context, conn *connect.Connection, pattern string, asJSON bool) error {
+	list, err := conn.Namespaces(ctx, pattern)
+	if err != nil {
+		return err
+	}
+	t := a.io.Table("NAME", "VERSION", "ITEMS", "BYTES", "QUEUE", "WORKER", "CHANGED", "ENGINE")
+	for _, n := range list {
+		if asJSON {
+			if err := a.io.PrintJSON(view.Namespace(n)); err != nil {
+				return err
+			}
+			continue
+		}
+		t.Row(n.Name, n.Version, n.Items, n.Bytes, n.Queue, n.Worker, a.io.TimeText(n.Changed), namespace.EngineText(n.Engine))
+	}
+	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
+		t.Print()
+	}
+	return nil
+}
+
+func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, selection string, asJSON bool) error {
+	names, many, err := connect.SelectNamespaces(ctx, conn, selection)
+	if err != nil {
+		return err
+	}
+	if !many {
+		return a.showOne(ctx, conn, names[0], asJSON)
+	}
+	var deployments []*tasks.DeploymentInfo
+	if !asJSON {
+		deployments, _ = conn.Deployments(ctx) // they only add a line
+	}
+	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, name string) (func() error, error) {
+		n, err := conn.Namespace(name).Show(ctx)
+		return func() error {
+			if asJSON {
+				return a.io.PrintJSON(view.Namespace(n))
+			}
+			fmt.Fprintf(a.io.Out, "%s:\n", name)
+			a.printNamespace(n, deploymentOf(deployments, name))
+			return nil
+		}, err
+	})
+}
+
+// printNamespace prints the content of a namespace. Its deployment can be nil.
+func (a *actions) printNamespace(n *tasks.NamespaceInfo, deployment *tasks.DeploymentInfo) {
+	engine := ""
+	if n.Engine != "" {
+		engine = ", engine " + namespace.EngineText(n.Engine)
+	}
+	a.io.Message("namespace %s, version %d, %d bytes, %d tasks queued%s", n.Name, n.Version, n.Bytes, n.Queue, engine)
+	if deployment != nil {
+		a.io.Message("its methods run version %d of the deployment %s", deployment.Version, deployment.Pattern)
+	}
+	for _, d := range n.Declarations {
+		fmt.Fprintln(a.io.Out, console.Visible(view.DeclarationText(d)))
+	}
+	if len(n.Declarations) > 0 && len(n.Variables) > 0 && a.io.OutTerm {
+		fmt.Fprintln(a.io.Out)
+	}
+	view.PrintVariables(a.io, n.Variables)
+}
+
+// deploymentOf returns the deployment of a namespace, or nil.
+func deploymentOf(list []*tasks.DeploymentInfo, name string) *tasks.DeploymentInfo {
+	for _, d := range list {
+		if matches, _ := path.Match(d.Pattern, name); matches { // names have no special character
+			return d
+		}
+	}
+	return nil
+}
+
+func (a *actions) nsRemoveCommand() *cli.Command {
+	return &cli.Command{
+		Name: "remove", Aliases: []string{"rm"}, Usage: "remove namespaces with their content", UsageText: "farm ns remove [flags] NS...",
+		Description: "Tasks that you have already submitted to the namespace finish first, except for timers. The timers and messages that the namespace has sent to itself end with it. " +
+			"Timers of clients or other namespaces would create it again, so the command then needs --cancel. It names the failed messages to the namespace, which stay. " + connect.SelectionHelp,
+		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "cancel", Usage: "also cancel the timers that others have set for the namespace"}),
+		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			drop := (*tasks.Namespace).Drop
+			if c.Bool("cancel") {
+				drop = (*tasks.Namespace).DropWithTimers
+			}
+			return a.forEachNamespace(ctx, conn, strings.Join(args, ","), func(ctx context.Context, ns string) error {
+				return drop(conn.Namespace(ns), ctx)
+			})
+		}),
+	}
+}
+
+func (a *actions) nsForkCommand() *cli.Command {
+	return &cli.Command{
+		Name: "fork", Usage: "copy a namespace", UsageText: "farm ns fork [flags] NS NEW",
+		Description: "NEW receives the committed content of NS, without its timers and the effects of running and queued tasks. The command fails if " +
+			"NEW exists. NEW may be a list (a,b) or a range ('c{0..3}'), and each of its namespaces then gets a copy.",
+		Flags: cmdline.ClientFlags(),
+		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
+			if err := connect.RefuseGroup(args[0], "a copy has one original"); err != nil {
+				return err
+			}
+			return a.forEachNamespace(ctx, conn, args[1], func(ctx context.Context, ns string) error {
+				return removeFirst(conn.Namespace(args[0]).Fork(ctx, ns), ns)
+			})
+		}),
+	}
+}
+
+// removeFirst adds the command that removes the existing namespace name to a conflict
+// error.
+func removeFirst(err error, name string) error {
+	if errors.Is(err, tasks.ErrConflict) && !wording.IsRunningLoop(err) { // a loop refuses the removal too
+		return fmt.Errorf("%w (\"farm ns remove %s\" removes it)", err, name)
+	}
+	return err
+}

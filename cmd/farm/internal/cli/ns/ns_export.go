@@ -1,0 +1,149 @@
+package ns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/base/sys/atomicfile"
+	"farm/internal/namespace"
+	"farm/internal/tables/records"
+	"farm/tasks"
+)
+
+func (a *actions) nsExportCommand() *cli.Command {
+	return &cli.Command{
+		Name: "export", Usage: "write a namespace to a file", UsageText: "farm ns export [flags] NS FILE",
+		Description: "FILE may be - for standard output. An existing FILE must be an export or empty. The file has a checksum; docs/develop/format.md describes the format.",
+		Flags:       cmdline.ClientFlags(),
+		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
+			if err := connect.RefuseGroup(args[0], "an export holds one: \"farm backup\" saves all"); err != nil {
+				return err
+			}
+			if args[1] == "-" && a.io.OutTerm {
+				return cmdline.UsageErrorf("ns export: a terminal cannot show an export: name a file, or redirect the output")
+			}
+			if err := checkExportName(args[1]); err != nil {
+				return err
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				return a.runNsExport(ctx, conn, args[0], args[1], c.Bool("json"))
+			})
+		}),
+	}
+}
+
+func (a *actions) runNsExport(ctx context.Context, conn *connect.Connection, name, file string, asJSON bool) error {
+	held, err := conn.Namespace(name).Export(a.io.WithRemarks(ctx))
+	if err != nil {
+		return err
+	}
+	e := &namespace.Export{Name: name, Version: held.Version, Items: held.Items}
+	if file == "-" {
+		if err := a.io.MakeOutPrivate(); err != nil {
+			return err
+		}
+		return e.Write(a.io.Out)
+	}
+	size, err := writeExport(e, file)
+	if err != nil {
+		return fmt.Errorf("write the export: %w", err)
+	}
+	delete(held.Items, namespace.ReceiptsItem) // the count is that of "farm ns show"
+	if asJSON {
+		return a.io.PrintJSON(view.ExportJSON{Namespace: name, Version: held.Version, Items: len(held.Items), Bytes: size, File: file})
+	}
+	a.io.Message("namespace %s, version %d, %d items, is in %s", name, held.Version, len(held.Items), file)
+	return nil
+}
+
+// writeExport writes the file and returns its size.
+func writeExport(e *namespace.Export, file string) (size int, err error) {
+	f, err := atomicfile.Export.Create(file, 0o600)
+	if _, ok := errors.AsType[*atomicfile.KindError](err); ok {
+		return 0, fmt.Errorf("%w: %w", tasks.ErrConflict, err)
+	}
+	if err != nil {
+		return 0, err
+	}
+	defer f.Discard()
+	count := &counter{w: f}
+	if err := e.Write(count); err != nil {
+		return 0, err
+	}
+	return count.n, f.Commit()
+}
+
+// counter counts the bytes that are written to w.
+type counter struct {
+	w io.Writer
+	n int
+}
+
+func (c *counter) Write(b []byte) (int, error) {
+	n, err := c.w.Write(b)
+	c.n += n
+	return n, err
+}
+
+func (a *actions) nsImportCommand() *cli.Command {
+	return &cli.Command{
+		Name: "import", Usage: "create a namespace from an exported file", UsageText: "farm ns import [flags] NS FILE",
+		Description: "FILE may be - for standard input. The command fails if NS exists. " + connect.SelectionHelp,
+		Flags:       cmdline.ClientFlags(),
+		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
+			e, err := a.readExport(args[1])
+			if err != nil {
+				return err
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				return a.forEachNamespace(ctx, conn, args[0], func(ctx context.Context, ns string) error {
+					return removeFirst(conn.Namespace(ns).Import(ctx, e.Items), ns)
+				})
+			})
+		}),
+	}
+}
+
+// readExport reads an exported file and checks its content. This finds mistakes before the
+// command connects.
+func (a *actions) readExport(file string) (*namespace.Export, error) {
+	in := a.io.In
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return nil, usage.MissingFile(err)
+		}
+		defer f.Close()
+		in = f
+	}
+	e, err := namespace.ReadExport(in)
+	if err == nil {
+		err = namespace.Validate(e.Items)
+	}
+	if err == nil {
+		err = namespace.Check(e.Items, "")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("import %s: %w", file, err)
+	}
+	return e, nil
+}
+
+// checkExportName refuses a name that promises another format than that of an exported
+// namespace. It accepts .json, under which scripts keep their exports.
+func checkExportName(path string) error {
+	o, err := records.OutputOf(path)
+	if err == nil && (o == records.Output{} || o == records.Output{Format: records.JSON}) {
+		return nil
+	}
+	return cmdline.UsageErrorf("ns export: the name %s promises another format than that of an export, which only farm reads; end it in .farm, or print a variable with \"farm get\"", path)
+}

@@ -1,0 +1,148 @@
+package ns
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/datafile"
+	"farm/internal/tables/records"
+	"farm/internal/work/rerun"
+	"farm/tasks"
+)
+
+func (a *actions) setCommand() *cli.Command {
+	return &cli.Command{
+		Name: "set", Usage: "set a variable of a namespace", UsageText: "farm set [flags] NS KEY JSON\nfarm set [flags] --in FILE NS KEY",
+		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the JSON that farm get prints. " +
+			"farm refuses a key that has no place, except in a file of --in, a table or JSON Lines. It also refuses to clear data about which the JSON says nothing. With --in the value comes from a file: a JSON value, an array of NumPy (.npy), or a list of the rows of a table or of " +
+			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",
+		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(),
+			&cli.BoolFlag{Name: "strict", Usage: "also refuse the columns and keys of a file that the type of the variable does not have"},
+			setIDFlag(),
+			&cli.StringSliceFlag{Name: "in", Usage: "read the value from `FILE`; may be repeated", KeepSpace: true})...),
+		Action: func(c *cli.Context) error {
+			n := 3
+			if c.IsSet("in") {
+				n = 2
+			}
+			args, err := cmdline.WantArgs(c, n, n)
+			if err != nil {
+				return err
+			}
+			value, err := a.valueFromArgs(c, args)
+			if err != nil {
+				return err
+			}
+			switch {
+			case value.JSON != nil && value.Preview:
+				fmt.Fprintf(a.io.JSONOut(), "%s\n", value.JSON)
+				return nil
+			case value.JSON != nil:
+				return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+					return a.runSet(ctx, conn, args[0], args[1], c.String("id"), value, false)
+				})
+			}
+			switch array, err := value.ReadArray(c.Context, tasks.MaxItemBytes); {
+			case err != nil:
+				return err
+			case array != nil:
+				return a.setArray(c, &value.Reader, array, args[0], args[1])
+			}
+			return a.withVariable(c, &value.Reader, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
+				isPiped := !c.IsSet("in") && args[2] == records.Stdin
+				value.ReadAs(typ)
+				value.Partial = value.Partial || (isPiped && datafile.ElementType(typ) == nil) // like an argument, unless it can be records
+				if value.Preview {
+					return value.RunPreview(c.Context)
+				}
+				if err := value.ReadFiles(c.Context); err != nil {
+					return err
+				}
+				isData := c.IsSet("in") || (isPiped && value.HasRecords)
+				err := a.runSet(c.Context, conn, args[0], args[1], c.String("id"), value, isData)
+				if isPiped && !isData && !value.Strict && errors.Is(err, tasks.ErrInvalid) {
+					return fmt.Errorf("%w\nTo ignore the further keys of a data file, use farm set --in - NS KEY", err)
+				}
+				return err
+			})
+		},
+	}
+}
+
+func setIDFlag() cli.Flag {
+	return &cli.StringFlag{Name: "id", Usage: "set the variable only once under this `ID`, so that a script can start again. Another value is a conflict"}
+}
+
+// unusualKey matches the end of a key in JSON that encoding/json may not accept as the tag of a field.
+var unusualKey = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?:[^\pL\p{Nd}!#$%&()*+\-./:;<=>?@[\]^_{|}~ "][^"]*|\\"[^"]*)"\s*:`)
+})
+
+// valueFromArgs returns the value that the command line describes: its last argument, standard
+// input, or the files of --in.
+func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value, error) {
+	v := datafile.NewValue(a.io, c.StringSlice("in"))
+	if err := v.Configure("set", cmdline.DataSettings(c)); err != nil {
+		return nil, err
+	}
+	if len(args) == 3 && args[2] != records.Stdin {
+		if err := datafile.CheckJSON(args[2]); err != nil {
+			if st, err := os.Stat(args[2]); err == nil && st.Mode().IsRegular() {
+				return nil, cmdline.UsageErrorf("%s is a file, not JSON: use --in %s to read it", console.QuoteStart(args[2]), args[2])
+			}
+			return nil, err
+		}
+		mayLackValue := strings.Contains(args[2], "null") || strings.Contains(args[2], "{")
+		needsReader := unusualKey().MatchString(args[2]) || (mayLackValue && !v.Preview)
+		if needsReader && utf8.ValidString(args[2]) {
+			v.UseArgument(args[2]) // the reader of files knows the field of such a key, and reports a null or missing key that becomes 0
+		} else {
+			v.JSON = json.RawMessage(args[2])
+		}
+		return v, nil
+	}
+	if len(args) == 3 {
+		v.Paths = []string{records.Stdin}
+	}
+	return v, nil
+}
+
+// runSet sets a variable in all namespaces of a selection. isData permits keys that have no place in the variable.
+func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value, isData bool) error {
+	sets := &rerun.Sets{ID: id, Variable: key}
+	set := tasks.JSONSetter(v.JSON, isData && !v.Strict)
+	err := a.changeTogether(sets.Gather(ctx), conn, selection, func(ctx context.Context, n *tasks.Namespace) error {
+		if err := set(ctx, n.WithID(id), key); !sets.Refuses(n.Name()) {
+			return err
+		}
+		return nil // endSets reports all conflicts together
+	})
+	return a.endSets(sets, err)
+}
+
+// endSets tells the user where a named set was skipped or refused. err has the other failures.
+func (a *actions) endSets(sets *rerun.Sets, err error) error {
+	if notice := sets.Notice(); notice != "" {
+		a.io.Message("%s", notice)
+	}
+	conflict := sets.Conflict(tasks.ErrConflict)
+	if err == nil {
+		return conflict
+	}
+	if conflict != nil {
+		a.io.Message("%v", conflict)
+	}
+	return err
+}

@@ -1,0 +1,86 @@
+package ns
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/datafile"
+	"farm/internal/namespace"
+	"farm/internal/tables/records"
+	"farm/tasks"
+)
+
+// withVariable calls do with a connection and the type of a variable, which decides how the files
+// are read. The type is nil if the variable does not exist. With --preview the connection is nil.
+func (a *actions) withVariable(c *cli.Context, o *datafile.Reader, selection, key string, do func(*connect.Connection, *records.Type) error) error {
+	regular, err := o.CheckInputs()
+	if err != nil {
+		return err
+	}
+	if regular && !o.Preview && o.IsJSON() && areShort(o.Paths) { // its mistakes do not depend on the type, so find them before connecting
+		for _, err := range o.Records(false) {
+			if err = cmp.Or(err, context.Cause(c.Context)); err != nil {
+				return err
+			}
+		}
+	}
+	a.farm.OnlyReads = o.Preview
+	var typ *records.Type
+	err = a.farm.With(c, func(ctx context.Context, conn *connect.Connection) (err error) {
+		typ, err = variableType(ctx, conn, selection, key)
+		if o.Preview {
+			return err
+		}
+		if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrLimit) { // writing may still be possible
+			a.io.Message("the data is read without the type of %s: %v", key, err)
+		} else if err != nil {
+			return err
+		}
+		return do(conn, typ)
+	})
+	if !o.Preview || c.Context.Err() != nil {
+		return err
+	}
+	if err != nil && !errors.Is(err, connect.ErrNoFarm) {
+		a.io.Message("the preview does not use the type of %s: %v", key, err)
+	}
+	return do(nil, typ)
+}
+
+// areShort reports whether it costs less to read some files twice than to start a farm in vain.
+func areShort(paths []string) bool {
+	const shortBytes = 1 << 20
+	var total int64
+	for _, path := range paths {
+		if st, err := os.Stat(path); err == nil {
+			total += st.Size()
+		}
+	}
+	return total <= shortBytes
+}
+
+// variableType returns the type of a variable in the first namespace of a selection, or nil if
+// there is no such variable.
+func variableType(ctx context.Context, conn *connect.Connection, selection, key string) (*records.Type, error) {
+	names, _, err := connect.SelectNamespaces(ctx, conn, selection)
+	if err != nil || len(names) == 0 {
+		return nil, err
+	}
+	items, err := conn.Namespace(names[0]).Items(ctx)
+	if errors.Is(err, tasks.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	typ, err := namespace.VariableType(items, key)
+	if err != nil {
+		return nil, nil //nolint:nilerr // the farm decides whether the value fits
+	}
+	return records.TypeOf(typ), nil
+}

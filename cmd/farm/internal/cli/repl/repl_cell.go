@@ -1,0 +1,182 @@
+package repl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"farm/cmd/farm/internal/assist"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/work/awaited"
+	"farm/tasks"
+)
+
+// handle runs a cell or a command.
+func (r *repl) handle(ctx context.Context, text string) error {
+	text = strings.TrimRight(text, " \t\n")
+	if strings.TrimSpace(text) == "" {
+		return nil
+	}
+	p := r.newContexts(ctx)
+	defer p.end()
+	if command := strings.TrimSpace(text); command[0] == ':' {
+		return r.command(p.work, command)
+	}
+	return r.runCell(ctx, p, text)
+}
+
+// replContexts has the contexts of a running cell or command. The first Ctrl-C ends work, which
+// cancels the cell, and the second one ends wait, which stops waiting for it. The end of the farm
+// command ends both.
+type replContexts struct {
+	work, wait context.Context
+	end        func()
+}
+
+func (r *repl) newContexts(ctx context.Context) *replContexts {
+	wait, endWait := context.WithCancelCause(ctx)
+	work, endWork := context.WithCancelCause(wait)
+	release := func() {}
+	if r.interactive { // in a script, Ctrl-C ends the whole command
+		release = r.io.OnInterrupt(func() {
+			if work.Err() != nil {
+				endWait(cmdline.ErrInterrupted)
+			}
+			endWork(cmdline.ErrInterrupted)
+		})
+	}
+	return &replContexts{work, wait, func() {
+		release()
+		endWork(context.Canceled)
+		endWait(context.Canceled)
+	}}
+}
+
+// reportSlowCall reports a missing leader if there is no answer within slowCall. The caller
+// calls answered after the first answer.
+func (r *repl) reportSlowCall() (answered func()) {
+	t := time.AfterFunc(slowCall, func() { r.io.Message("waiting for a leader…") })
+	return func() { t.Stop() }
+}
+
+// runCell runs a cell and shows its outcome.
+func (r *repl) runCell(ctx context.Context, p *replContexts, text string) error {
+	src, id := work.Source{Name: "cell", Text: text, Engine: r.engine}, tasks.NewID()
+	info, err := r.submitCell(p, src, id)
+	var failure *tasks.TaskError
+	switch {
+	case err == nil && info.Err() == nil:
+		r.printValue(info)
+		return nil
+	case err == nil:
+		err = info.Err()
+		assist.RemoveTypo(p.wait, r.io, r.conn.Client, id, err)
+	case ctx.Err() != nil, p.work.Err() != nil:
+		return r.interrupted(ctx, p, id)
+	}
+	if !errors.As(err, &failure) {
+		return err
+	}
+	if errors.Is(failure, tasks.ErrCancelled) && r.interactive {
+		r.io.Message("cancelled; the namespace is unchanged")
+	} else {
+		fmt.Fprint(r.io.Err, console.Visible(r.failureText(ctx, text, failure)))
+	}
+	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+}
+
+// submitCell checks and submits a cell, and follows the task to its end.
+func (r *repl) submitCell(p *replContexts, src work.Source, id string) (*tasks.Info, error) {
+	answered := r.reportSlowCall()
+	defer answered()
+	if err := src.CheckIn(p.work, r.conn, r.ns.Name()); err != nil {
+		return nil, err
+	}
+	if _, err := r.conn.Submit(awaited.Context(p.work), tasks.Task{ID: id, Namespace: r.ns.Name(), Source: src.Text, Engine: src.Engine, Timeout: r.timeout}); err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(p.work, func() { _, _ = r.conn.Cancel(p.wait, id) }) // Watch reports the outcome
+	defer stop()
+	out := console.NewOutput(r.io)
+	for e, err := range r.conn.Watch(p.wait, id) {
+		answered()
+		switch {
+		case err != nil:
+			return nil, err
+		case e.Output != nil:
+			out.Add(e.Output)
+		case e.Task != nil:
+			out.Finish(e.Task)
+			out.EndLines() // the prompt begins on a new line
+			return e.Task, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: the connection ended before task %s; \"farm task wait\" waits for it", tasks.ErrUnavailable, id)
+}
+
+// interrupted handles the end of the waiting for a cell after Ctrl-C.
+func (r *repl) interrupted(ctx context.Context, p *replContexts, id string) error {
+	switch {
+	case ctx.Err() != nil:
+		if work.CancelInterrupted(ctx, r.conn, id) {
+			r.io.Message("cancelled task %s", id)
+		}
+		return context.Cause(ctx)
+	case p.wait.Err() != nil:
+		r.io.Message("stopped waiting; \"farm task wait %s\" continues to wait", id)
+	default: // the check or the submission has no answer yet
+		work.CancelInterrupted(p.work, r.conn, id)
+		r.io.Message("cancelled")
+	}
+	return cmdline.ErrSilent
+}
+
+// PrintValue shows the value of a cell, on a terminal with its type.
+func (r *repl) printValue(info *tasks.Info) {
+	text := []byte(r.io.ValueText(info.Value, info.Shown))
+	switch {
+	case info.Missing != "" || len(text) > console.MaxShown:
+		_ = r.io.ShowTaskValue(info, "") // a missing value is not a failure of the cell
+	case info.Value == nil:
+	case !r.interactive:
+		fmt.Fprintf(r.io.Out, "%s\n", text)
+	case r.io.Color:
+		fmt.Fprintf(r.io.Out, "%s  \x1b[2m%s\x1b[0m\n", r.io.JSONText(text), info.Type)
+	default:
+		fmt.Fprintf(r.io.Out, "%s  %s\n", r.io.JSONText(text), info.Type)
+	}
+}
+
+// failureText describes the failure of a cell, with a mark below its position in the source.
+func (r *repl) failureText(ctx context.Context, text string, e *tasks.TaskError) string {
+	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	defer cancel()
+	return r.assistant.Failure(ctx, e, text)
+}
+
+// namesTimeout limits the time for reading names for a completion or message.
+const namesTimeout = time.Second
+
+// complete returns the proposals for head, the line before the cursor, and the position at
+// which they begin.
+func (r *repl) complete(ctx context.Context, head string) (start int, found []string) {
+	before, code := r.entry.text, head
+	if before == "" && strings.HasPrefix(head, ":") {
+		var hasArgument bool
+		_, code, hasArgument = strings.Cut(head, " ")
+		if !hasArgument {
+			return 0, commandsWithPrefix(head)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	defer cancel()
+	c := r.assistant.Complete(ctx, before+code, len(before+code))
+	for _, m := range c.Matches {
+		found = append(found, m.Text)
+	}
+	return len(head) - (c.End - c.Start), found
+}

@@ -1,0 +1,167 @@
+package task
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/datafile"
+	"farm/internal/work/kinds"
+	"farm/tasks"
+)
+
+// callFlags are the flags of "farm submit" that "farm call" has too.
+const callFlags = "id unique unique-while resume detach messages rounds store-every delay at deadline timeout retries backoff backoff-max keep queue key priority wait-for-room"
+
+func (a *actions) callCommand() *cli.Command {
+	var o submitOptions
+	isOther := func(f cli.Flag) bool { return !slices.Contains(strings.Fields(callFlags), f.Names()[0]) }
+	flags := slices.DeleteFunc(append(o.flags(), o.stepFlags()...), isOther)
+	cmdline.Reword(flags, "timeout", ", and no limit for a command", "")
+	read := &cli.BoolFlag{Name: "read", Usage: "run a method with the mark //farm:read at once, without a task"}
+	return &cli.Command{
+		Name: "call", Usage: "call a deployed method, and print its result", UsageText: "farm call [flags] NS METHOD [ARG...]",
+		Description: "METHOD is a name such as Account.Pay. If the deployment names its type, Pay is enough. Give one ARG for each parameter. " +
+			"A parameter of a string type gets its ARG exactly as it is. Every other ARG is JSON, such as 30, true or '{\"Seat\": 7}'. " +
+			"If the method returns an error, farm prints it and exits with 1.\n\n" + readHelp + "\n\n" + connect.SelectionHelp,
+		Flags: cmdline.ClientFlags(append(flags, read)...),
+		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
+			if args[0] == "" {
+				return cmdline.UsageErrorf("call: the name of the namespace is empty")
+			}
+			if err := o.read(c); err != nil {
+				return err
+			}
+			if c.Bool(read.Name) {
+				if err := checkReadFlags(c, flags); err != nil {
+					return err
+				}
+				return a.runRead(c.Context, &o, args[0], args[1], args[2:])
+			}
+			return a.runCall(c.Context, &o, args[0], args[1], args[2:])
+		}),
+	}
+}
+
+func (a *actions) runCall(ctx context.Context, o *submitOptions, selection, method string, words []string) error {
+	conn, err := a.farm.Connect(ctx, o.addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	namespaces, err := namespacesOf(ctx, conn, selection)
+	if err != nil {
+		return err
+	}
+	call, err := callInGroup(ctx, conn, namespaces, method, words)
+	if err != nil {
+		return err
+	}
+	o.Task.Namespace, o.Task.Call = selection, call.method
+	if call.input != nil {
+		o.Task.Inputs = []json.RawMessage{call.input}
+	}
+	if err := o.validate(); err != nil {
+		return err
+	}
+	return a.submitLoaded(ctx, conn, work.Source{Name: string(kinds.Program)}, o)
+}
+
+// methodCall has the values that "farm submit" takes in --call and --json-input.
+type methodCall struct {
+	method string
+	input  json.RawMessage // nil for a method without parameters
+}
+
+// namespacesOf returns the namespaces of a selection or of a single name.
+func namespacesOf(ctx context.Context, conn *connect.Connection, selection string) ([]string, error) {
+	if !tasks.IsSelection(selection) {
+		return []string{selection}, nil
+	}
+	group, err := conn.Select(ctx, selection)
+	if err != nil {
+		return nil, err
+	}
+	return group.Names(), nil
+}
+
+// callInGroup reads the words of a call with the signatures of the namespaces' deployments, which must agree.
+func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []string, method string, words []string) (call methodCall, err error) {
+	namespaces = slices.Clone(namespaces)
+	for len(namespaces) > 0 {
+		d, err := conn.DeployedMethods(ctx, namespaces[0])
+		if err != nil {
+			return call, err
+		}
+		next, err := parseCall(d, method, words)
+		if err != nil {
+			return call, err
+		}
+		agrees := call.method == next.method && bytes.Equal(call.input, next.input)
+		if call.method != "" && !agrees {
+			return call, cmdline.UsageErrorf("call: %s is another method in %s than in the namespaces before it: call them separately", method, namespaces[0])
+		}
+		call = next
+		namespaces = slices.DeleteFunc(namespaces[1:], func(name string) bool {
+			matches, _ := path.Match(d.Pattern, name) // the star is the only special character of a pattern
+			return matches
+		})
+	}
+	return call, nil
+}
+
+// parseCall reads the words of a call. Only the signature decides what a word means, and never its look.
+func parseCall(d *tasks.DeploymentInfo, method string, words []string) (call methodCall, err error) {
+	if d.Type != "" && kinds.ReceiverOf(method) == "" {
+		method = d.Type + "." + method
+	}
+	s, isKnown := d.Signatures[method]
+	if !isKnown {
+		return call, fmt.Errorf("%w: the deployment %s has no method %s; it has %.1000s", tasks.ErrNotFound, d.Pattern, method, strings.Join(d.Methods, ", "))
+	}
+	fixed := len(s.IsString)
+	if s.Variadic {
+		fixed--
+	}
+	areTooMany := len(words) > fixed && !s.Variadic
+	if len(words) < fixed || areTooMany {
+		return call, cmdline.UsageErrorf("call: the arguments do not fit %s%s: it takes %d, and the call has %d", method, s.Text, fixed, len(words))
+	}
+	values := slices.Clone(words)
+	for i, word := range words {
+		if !utf8.ValidString(word) { // JSON would replace such bytes
+			return call, cmdline.UsageErrorf("call: argument %d is not valid UTF-8", i+1)
+		}
+		if s.IsString[min(i, fixed)] {
+			quoted, _ := json.Marshal(word) // a string always has JSON
+			values[i] = string(quoted)
+		} else if err := datafile.CheckJSON(word); err != nil {
+			return call, cmdline.UsageErrorf("call: argument %d of %s%s: %v", i+1, method, s.Text, err)
+		} else if strings.TrimSpace(word) == "null" && !s.Nullable[min(i, fixed)] { // jq prints that for a missing field, and it would become 0
+			return call, cmdline.UsageErrorf("call: argument %d of %s%s cannot be null", i+1, method, s.Text)
+		}
+	}
+	if s.Variadic {
+		rest := arrayOf(values[fixed:])
+		values = append(values[:fixed], rest)
+	}
+	switch len(values) {
+	case 0:
+		return methodCall{method: method}, nil
+	case 1:
+		return methodCall{method: method, input: []byte(values[0])}, nil
+	}
+	return methodCall{method: method, input: []byte(arrayOf(values))}, nil
+}
+
+func arrayOf(values []string) string { return "[" + strings.Join(values, ",") + "]" }

@@ -1,0 +1,123 @@
+package task
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/work/kinds"
+	"farm/internal/work/remark"
+	"farm/tasks"
+)
+
+const readHelp = "With --read, the method sees the committed fields, and must not change them. It does not wait for the calls of a small object, " +
+	"and does not create a missing one. Its --timeout includes all waits, and is 30s by default."
+
+// readsAtOnce is the number of namespaces of a group that are read at the same time.
+const readsAtOnce = 32
+
+// checkReadFlags refuses the flags that only a task can have.
+func checkReadFlags(c *cli.Context, ofCalls []cli.Flag) error {
+	for _, f := range ofCalls {
+		if name := f.Names()[0]; name != "timeout" && c.IsSet(name) {
+			return cmdline.UsageErrorf("call: --read leaves no task, so it cannot have --%s", name)
+		}
+	}
+	return nil
+}
+
+// runRead reads each namespace of a selection. It goes on after a failure, and returns the first one.
+func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, method string, words []string) error {
+	conn, err := a.farm.Connect(ctx, o.addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	namespaces, err := namespacesOf(ctx, conn, selection)
+	if err != nil {
+		return err
+	}
+	call, err := callInGroup(ctx, conn, namespaces, method, words)
+	if err != nil {
+		return err
+	}
+	if len(namespaces) > 1 {
+		if err := a.warnOfUnfinished(ctx, conn.View(namespaces...)); err != nil {
+			return err
+		}
+	}
+	var inputs []json.RawMessage
+	if call.input != nil {
+		inputs = append(inputs, call.input)
+	}
+	var first error
+	for batch := range slices.Chunk(namespaces, readsAtOnce) {
+		infos, errs := make([]*tasks.Info, len(batch)), make([]error, len(batch))
+		var running sync.WaitGroup
+		for i, name := range batch {
+			t := tasks.Task{Namespace: name, Call: call.method, Inputs: inputs, Timeout: o.Task.Timeout}
+			running.Go(func() { infos[i], errs[i] = conn.ReadObject(ctx, t) })
+		}
+		running.Wait()
+		if !tasks.IsSelection(selection) {
+			return a.showRead(infos[0], errs[0], "", o.json)
+		}
+		for i, name := range batch {
+			err := a.showRead(infos[i], errs[i], name+": ", o.json)
+			if errors.Is(err, tasks.ErrNotFound) {
+				a.io.Message("%v", err)
+				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+			}
+			if err != nil && !errors.Is(err, cmdline.ErrSilent) { // it concerns the farm, and not this object
+				return err
+			}
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
+}
+
+// warnOfUnfinished warns, as "farm get" does, if a group is in the middle of a step or loop.
+func (a *actions) warnOfUnfinished(ctx context.Context, group *tasks.View) error {
+	if m, _ := group.Messages(ctx); len(m.Loops) > 0 { // each object is read at its own moment
+		a.io.Message("%s", remark.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""))
+		return nil
+	}
+	warning, err := view.MessageWarning(ctx, group, "farm call")
+	if warning != "" {
+		a.io.Message("%s", warning)
+	}
+	return err
+}
+
+// showRead shows the results of Client.ReadObject.
+func (a *actions) showRead(info *tasks.Info, err error, prefix string, asJSON bool) error {
+	if info == nil {
+		return err
+	}
+	if asJSON && err == nil {
+		answer, err := view.Read(info)
+		if err != nil {
+			return err
+		}
+		return a.io.PrintJSON(answer)
+	}
+	if !asJSON {
+		console.Prefixed(a.io.Out, prefix, info.Stdout)
+	}
+	console.Prefixed(a.io.Err, prefix, info.Stderr)
+	if info.StdoutCut || info.StderrCut {
+		a.io.Message("%sa read returns only the beginning of long output", prefix)
+	}
+	return work.TaskEnd(a.io, work.Source{Name: string(kinds.Program)}, info, err, prefix)
+}

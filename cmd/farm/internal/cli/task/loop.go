@@ -1,0 +1,188 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/cmd/farm/internal/assist"
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/work/awaited"
+	"farm/tasks"
+)
+
+func (o *stepOptions) setRounds(text string) (err error) {
+	o.rounds, err = view.ParseRounds(text)
+	return err
+}
+
+func (o *stepOptions) setStoreEvery(text string) (err error) {
+	o.storeEvery, err = view.ParseStoreEvery(text)
+	return err
+}
+
+// warnOfLoop warns before other work with an ID, which can be empty, runs among the tasks of a loop.
+func (a *actions) warnOfLoop(ctx context.Context, conn *connect.Connection, id string, names ...string) error {
+	warning, err := view.LoopWarning(ctx, conn.Client, id, names)
+	if warning != "" {
+		a.io.Message("%s", warning)
+	}
+	return err
+}
+
+// problemPatience is the time after which the problem of a running loop deserves a message.
+const problemPatience = 3 * time.Second
+
+// showRounds shows the progress of a loop on a terminal, until the first call of end. A lasting
+// problem gets a message, which also reaches a log file.
+func (a *actions) showRounds(ctx context.Context, news *view.LoopNews, folder *loopFolder) (watch func(*tasks.Loop), end func()) {
+	var line atomic.Pointer[string]
+	line.Store(new(""))
+	bar := a.io.Progress(func() string { return *line.Load() })
+	var problem, shown string
+	var since time.Time
+	var meter console.RoundMeter
+	watch = func(l *tasks.Loop) {
+		folder.watch(ctx, l)
+		for _, text := range news.Next(l) {
+			resume := bar.Pause()
+			a.io.Message("%s", console.Visible(text))
+			resume()
+		}
+		if l.Problem != problem {
+			problem, since = l.Problem, time.Now()
+		}
+		if problem != "" && problem != shown && time.Since(since) >= problemPatience {
+			shown = problem
+			defer bar.Pause()()
+			a.io.Message("loop %s does not continue: %s", l.ID, console.Visible(problem))
+		}
+		text := view.LoopProgress(l, meter.Figures(l, time.Now()))
+		line.Store(new(console.ShortBar(int64(console.RoundsRun(l)), int64(l.Rounds)) + " " + console.Visible(text)))
+	}
+	return watch, sync.OnceFunc(func() {
+		folder.endWatch()
+		bar.End()
+	})
+}
+
+// runLoop starts, finds or continues a loop, and shows the results of its last round.
+func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t tasks.Task) error {
+	o := s.options
+	if isCell := t.Source != "" && t.Call == ""; isCell { // a typo would leave a failed loop behind
+		first := group.Names()[0]
+		if err := s.src.CheckIn(ctx, s.conn, first); err != nil && !assist.IsLoopSkipped(ctx, s.conn.Client, first, t.ID, resumed != nil) {
+			return work.TaskEnd(s.io, s.src, nil, err, "")
+		}
+	}
+	var news view.LoopNews
+	if s.conn.StartedFarm() {
+		ctx = awaited.UntilStored(ctx)
+		news.OwnStop = func(l *tasks.Loop) string { return lastStoreLine(ctx, l) }
+	}
+	folder := &loopFolder{io: s.io, conn: s.conn, dir: o.outDir, flat: !s.labelled}
+	s.lastParts = map[string]*tasks.Info{}
+	watch, endBar := s.showRounds(ctx, &news, folder)
+	cmdline.NeedsCleanup(ctx)
+	report, err := group.Step(s.io.WithRemarks(ctx), t, tasks.StepOptions{
+		Rounds:     o.rounds,
+		StoreEvery: o.storeEvery,
+		Detach:     o.detach,
+		Cancel:     !o.detach,
+		Resume:     resumed,
+		Watch:      watch,
+		Result: func(ns string, info *tasks.Info, err error) {
+			endBar()
+			if !o.detach {
+				s.add(ctx, ns, info, err)
+			}
+		},
+	})
+	endBar()
+	s.end()
+	if report == nil {
+		return o.withWayOn(err, t.ID, group.Names(), s.src)
+	}
+	report.Notices = news.Untold(report.Notices)
+	s.showNotices(report)
+	if t.KeepFailedFiles {
+		s.saveFilesOfFailedMessages(ctx, report)
+	}
+	var ofFiles error
+	if !o.detach {
+		ofFiles = folder.finish(ctx, report.Loop, s.lastParts)
+	}
+	switch {
+	case report.Loop.State == tasks.Succeeded && len(s.failed) > 0: // its last results are gone, or cannot be shown
+		return cmdline.ReportedFailures(len(group.Names()), s.failed)
+	case err != nil:
+		if ofFiles != nil { // only printed, because the command returns the loop's error
+			s.io.Message("%v", ofFiles)
+		}
+		return s.reportUnfinishedLoop(report, group, err)
+	case o.detach:
+		s.farm.WarnLocalFarmStops(s.conn)
+		return s.showSubmitted(&tasks.Submitted{ID: report.ID}, t.Call, o.json)
+	}
+	s.io.Message("%s", view.LoopSummary(report.Loop))
+	return ofFiles
+}
+
+// lastStoreLine describes the stop of a loop whose local farm ends with the interrupted command.
+// It returns "" if somebody else has stopped the loop.
+func lastStoreLine(ctx context.Context, l *tasks.Loop) string {
+	switch {
+	case ctx.Err() == nil:
+		return ""
+	case awaited.AwaitsStore(ctx):
+		const text = "waiting until loop %s has stored round %d or a later one, because the local farm ends with this command; " +
+			"a second Ctrl-C ends it at once, and drops the rounds after round %d"
+		return fmt.Sprintf(text, l.ID, l.RunningRound, l.Done)
+	}
+	const text = "the local farm ends after --timeout, so loop %s drops the rounds after round %d unless it stores them within seconds"
+	return fmt.Sprintf(text, l.ID, l.Done)
+}
+
+// lastSummary is view.LoopSummary for the end of the command. It promises no store if the farm ends too.
+func (s *stepOutput) lastSummary(l *tasks.Loop) string {
+	awaitsStore := l.State == tasks.Running && l.Stopping && l.StoreEvery > 0
+	if awaitsStore && s.conn.StartedFarm() {
+		return fmt.Sprintf("loop %s has not stored round %d, and the local farm ends; the namespaces show round %d", l.ID, l.RunningRound, l.Done)
+	}
+	return view.LoopSummary(l)
+}
+
+// reportUnfinishedLoop shows the state of a loop and the command that continues it. It returns the error of
+// the command.
+func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks.View, err error) error {
+	l := report.Loop
+	for _, line := range view.FailedMessages(report) {
+		s.io.Message("%s", line)
+	}
+	s.io.Message("%s", s.lastSummary(l))
+	s.adviseOnStop(l)
+	command := s.options.completion(report, view.Selection(group.Names()))
+	switch {
+	case l.State == tasks.Succeeded:
+	case l.State == tasks.Running && !l.Stopping:
+		s.io.Message("it continues without this command; to wait for it: farm task wait %s", l.ID)
+		s.farm.WarnLocalFarmStops(s.conn)
+	default:
+		s.io.Message("to continue the loop: %s", command)
+	}
+	if l.State != tasks.Failed {
+		return err
+	}
+	s.io.Message("to give it up: farm task remove %s", l.ID)
+	if _, isShown := errors.AsType[*tasks.TaskError](err); isShown && len(s.failed)+len(report.Messages.Failed) > 0 {
+		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+	}
+	return err
+}

@@ -1,0 +1,119 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/command/argv"
+	"farm/internal/work/group"
+	"farm/internal/work/rerun"
+	"farm/tasks"
+)
+
+// This file has what a command does because its script can start again.
+
+// withWayOn adds the command that goes on with the present values to the refusal of a step or loop.
+func (o *stepOptions) withWayOn(err error, id string, names []string, src work.Source) error {
+	refusal, ok := errors.AsType[*tasks.ReplayError](err)
+	if !ok {
+		return err
+	}
+	words := o.repetition(id, view.ResumeValue(refusal.Resume), view.Selection(names))
+	last := len(words) - 1
+	if o.verb == "exec" && strings.ContainsFunc(words[last], unicode.IsControl) { // the command must fit into one line
+		words[last] = "-"
+	}
+	if isPiped := src.Text != "" && words[last] == "-"; isPiped {
+		refusal.GoOn = "printf %b " + argv.Quote([]string{escapeForPrintf(src.Text)}) + " | " + argv.Quote(words)
+	} else {
+		refusal.GoOn = quoteCommand(words)
+	}
+	return refusal
+}
+
+// quoteCommand returns a command line that may need the standard input of the present command.
+func quoteCommand(words []string) string {
+	if slices.Contains(words, "-") {
+		return argv.Quote(words) + " # with the same standard input"
+	}
+	return argv.Quote(words)
+}
+
+// escapeForPrintf returns a line from which the format %b restores a text exactly.
+func escapeForPrintf(text string) string {
+	var line strings.Builder
+	for _, r := range strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\t", `\t`).Replace(text) {
+		if unicode.IsPrint(r) {
+			line.WriteRune(r)
+			continue
+		}
+		for _, b := range []byte(string(r)) {
+			fmt.Fprintf(&line, `\0%03o`, b)
+		}
+	}
+	return line.String()
+}
+
+// submitTask submits a task, and tells the user if its chosen ID has run before.
+func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
+	if t.ID == "" || group.IsGenerated(t.ID) {
+		return a.sendTask(ctx, conn, t)
+	}
+	earlier, _ := conn.Get(ctx, t.ID) // the submission itself reports a farm that does not answer
+	if isNamedCell(&t) && isInterrupted(earlier, t.Namespace) {
+		if err := conn.Drop(ctx, t.ID); err != nil {
+			return nil, err
+		}
+		earlier = nil
+	}
+	h, err := a.sendTask(ctx, conn, t)
+	if err != nil || h.Existing == "" {
+		return h, err
+	}
+	// If the client had to repeat its request, the existing task can be the one that this very command has created.
+	switch existing, _ := conn.Get(ctx, t.ID); {
+	case existing == nil:
+	case !existing.RanAt.IsZero():
+		a.io.Message("%s", rerun.SkippedTask(t.ID, existing.RanAt))
+	case earlier != nil && earlier.Order == existing.Order:
+		a.tellKeptOptions(earlier, &t)
+		if h.Existing == tasks.Succeeded {
+			a.io.Message("%s", rerun.SkippedTask(t.ID, existing.Finished))
+		}
+	}
+	return h, nil
+}
+
+// isNamedCell reports whether a task is a cell of a script. The IDs of other tasks are idempotency keys.
+func isNamedCell(t *tasks.Task) bool {
+	return t.Namespace != "" && t.Source != "" && t.Job == "" && !group.IsGenerated(t.ID)
+}
+
+// isInterrupted reports whether a cancelled cell can give its ID to its repeated command, as the part of a
+// step does. A cell with a checkpoint, or one that must not run twice, waits for a retry. earlier can be nil.
+func isInterrupted(earlier *tasks.Info, namespace string) bool {
+	if earlier == nil || earlier.State != tasks.Cancelled {
+		return false
+	}
+	isOwnCell := earlier.Namespace == namespace && earlier.Parent == "" && earlier.Job == "" && earlier.Method == ""
+	mustNotRepeat := earlier.Options.FailAfterLosses == 1 && earlier.Attempt > 0
+	return isOwnCell && !mustNotRepeat && earlier.CheckpointBytes == 0
+}
+
+// cancelPatience is the time for which an interrupted command waits until its named cell has stopped.
+const cancelPatience = 5 * time.Second
+
+// awaitCancellation lets the next start of a script find its cell cancelled, and not still running.
+func awaitCancellation(ctx context.Context, conn *connect.Connection, id string) {
+	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelPatience)
+	defer done()
+	_, _ = conn.Wait(late, id) // the command reports the interruption in any case
+}

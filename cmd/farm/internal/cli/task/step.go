@@ -1,0 +1,222 @@
+package task
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/work/remark"
+	"farm/tasks"
+)
+
+// stepOptions are the options that "farm exec" and "farm submit" share.
+type stepOptions struct {
+	messages   bool
+	partsOnly  bool // --messages=false
+	rounds     int  // 0 for a plain step
+	storeEvery time.Duration
+	resume     string
+	detach     bool
+	json       bool
+	outDir     string // has a folder for each namespace of a selection
+	addr       string
+
+	verb string
+	kept []writtenFlag // without the flags that name the step and its namespaces
+	args []string
+}
+
+// writtenFlag is a flag with its words in the command line.
+type writtenFlag struct {
+	name  string
+	words []string
+}
+
+func (o *stepOptions) stepFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "messages", Destination: &o.messages,
+			Usage: "wait for the messages that the code sends, and for their messages, and fail if one of them fails. Timers do not count. " +
+				"This is the default in several namespaces, where --messages=false waits only for the code itself"},
+		&cli.StringFlag{Name: "resume", Destination: &o.resume,
+			Usage: "complete the step with this --id in `NAMESPACES`, or with {} only its messages. It also accepts the present values after the refusal of a script. A step that fails prints the whole command"},
+		&cli.GenericFlag{Name: "rounds", Value: cmdline.Setter(o.setRounds),
+			Usage: "let the farm repeat the step with its messages `N` times, or until all namespaces call farm.VoteToStop. " +
+				"This loop outlives the command, and Ctrl-C stops it between two rounds. The same command with the same --id continues it"},
+		&cli.GenericFlag{Name: "store-every", Value: cmdline.Setter(o.setStoreEvery),
+			Usage: "with --rounds, store the variables every `TIME`, such as 1m; 1ms stores each round. The default is 5s, or more if stores are slow. " +
+				"A crash repeats the rounds since the last store. With this flag, that also holds for methods on a worker without a sandbox"},
+	}
+}
+
+// read takes the remaining options from the command line.
+func (o *stepOptions) read(c *cli.Context) error {
+	if o.storeEvery > 0 && o.rounds == 0 {
+		return cmdline.UsageErrorf("%s: --store-every needs --rounds", c.Command.Name)
+	}
+	o.addr, o.json = c.String("addr"), c.Bool("json")
+	o.partsOnly = c.IsSet("messages") && !o.messages
+	o.verb, o.args = c.Command.Name, c.Args().Slice()
+	words := c.Lineage()[1].Args().Tail()
+	words = words[:len(words)-len(o.args)]
+	for len(words) > 0 && words[0] != "--" {
+		name, _, hasValue := strings.Cut(strings.TrimLeft(words[0], "-"), "=")
+		length := 2
+		if hasValue || len(words) == 1 || isSwitch(c.Command.Flags, name) {
+			length = 1
+		}
+		if name != "id" && name != "resume" && name != "ns" {
+			o.kept = append(o.kept, writtenFlag{name, words[:length]})
+		}
+		words = words[length:]
+	}
+	return nil
+}
+
+// isSwitch reports whether the flag with a name takes no value.
+func isSwitch(flags []cli.Flag, name string) bool {
+	return slices.ContainsFunc(flags, func(f cli.Flag) bool {
+		_, ok := f.(*cli.BoolFlag)
+		return ok && slices.Contains(f.Names(), name)
+	})
+}
+
+// isStep reports whether the command runs a step, and not a single task.
+func (o *stepOptions) isStep(selection string) bool {
+	return tasks.IsSelection(selection) || o.messages || o.resume != "" || o.rounds > 0
+}
+
+// completion returns the command that completes a step.
+func (o *stepOptions) completion(report *tasks.StepReport, selection string) string {
+	return quoteCommand(o.repetition(report.ID, view.StepResumeValue(report), selection))
+}
+
+// repetition returns the words of the present command with an ID, and with a value for --resume unless that is empty.
+func (o *stepOptions) repetition(id, resume, selection string) []string {
+	words := []string{"farm", o.verb, "--id", id}
+	if resume != "" {
+		words = append(words, "--resume", resume)
+	}
+	for _, flag := range o.kept {
+		words = append(words, flag.words...)
+	}
+	args := slices.Clone(o.args)
+	if o.verb != "submit" {
+		args[0] = selection
+	} else {
+		words = append(words, "--ns", selection)
+	}
+	if slices.ContainsFunc(args, func(arg string) bool { return len(arg) > 1 && arg[0] == '-' }) {
+		words = append(words, "--")
+	}
+	return append(words, args...)
+}
+
+// runStep runs a task in each namespace that its Namespace selects, and shows the results.
+func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src work.Source, t tasks.Task, o *stepOptions) error {
+	group, err := conn.Select(ctx, t.Namespace)
+	if err != nil {
+		return err
+	}
+	if o.messages && o.rounds == 0 {
+		group = group.WithMessages()
+	} else if o.partsOnly {
+		group = group.WithoutMessages()
+	}
+	resumed, err := view.Resumed(ctx, conn.Client, o.resume)
+	if err != nil {
+		return err
+	}
+	out := &stepOutput{actions: a, conn: conn, src: src, options: o, call: t.Call, labelled: tasks.IsSelection(t.Namespace)}
+	out.alone = len(group.Names()) == 1
+	out.typos.SetLimit(parallelRemovals)
+	t.Namespace = ""
+	if o.rounds > 0 {
+		return out.runLoop(ctx, group, resumed, t)
+	}
+	if err := a.warnOfLoop(ctx, conn, t.ID, group.Names()...); err != nil {
+		return err
+	}
+
+	var line atomic.Pointer[string]
+	line.Store(new(""))
+	bar := a.io.Progress(func() string { return *line.Load() })
+	cmdline.NeedsCleanup(ctx)
+	tell := func(text string) {
+		defer bar.Pause()()
+		a.io.Message("%s", text)
+	}
+	report, err := group.Step(remark.To(ctx, tell), t, tasks.StepOptions{
+		Detach: o.detach,
+		Cancel: !o.detach,
+		Resume: resumed,
+		Progress: func(ended, total, messages, failed int) {
+			line.Store(new(console.Bar(int64(ended), int64(total)) + " " + view.MessageProgress(messages, failed)))
+		},
+		Result: func(ns string, info *tasks.Info, err error) {
+			if err != nil || o.json || o.detach || hasOutput(info) { // the line would flicker otherwise
+				defer bar.Pause()()
+			}
+			out.add(ctx, ns, info, err)
+		},
+	})
+	bar.End()
+	out.end()
+	if report == nil {
+		return o.withWayOn(err, t.ID, group.Names(), src)
+	}
+	out.showNotices(report)
+	ofFiles := out.saveFilesOfMessages(ctx, report, t.KeepFailedFiles)
+	if o.detach {
+		a.farm.WarnLocalFarmStops(conn)
+	}
+	if refusal, isEdited := errors.AsType[*tasks.ReplayError](err); isEdited {
+		return refusal
+	}
+	lacksOnlyResults := len(out.failed) > 0 && view.IsComplete(report)
+	if err != nil && !lacksOnlyResults {
+		out.reportIncomplete(report, group, t.ID != "")
+		if t.FailAfterLosses == 1 {
+			a.io.Message("--resume repeats a part in spite of --fail-after-losses 1, so first check what that part has done outside farm")
+		}
+	}
+	switch {
+	case len(out.failed) > 0:
+		return cmdline.ReportedFailures(len(group.Names()), out.failed)
+	case len(report.Messages.Failed) > 0:
+		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, report.Messages.Failed[0])
+	}
+	return cmp.Or(err, ofFiles)
+}
+
+func (s *stepOutput) showNotices(report *tasks.StepReport) {
+	for _, notice := range report.Notices {
+		s.io.Message("%s", notice)
+	}
+}
+
+// reportIncomplete says where a step has taken effect, and how to complete it.
+func (s *stepOutput) reportIncomplete(report *tasks.StepReport, group *tasks.View, hasOwnID bool) {
+	for _, line := range view.FailedMessages(report) {
+		s.io.Message("%s", line)
+	}
+	s.io.Message("%s", view.StepOutcome(report))
+	if slices.ContainsFunc(s.failed, view.IsIDConflict) {
+		return
+	}
+	if hasOwnID || len(report.Changed)+len(report.Unknown) > 0 { // otherwise the same command does it
+		// The command has no pattern, because that can match other namespaces later.
+		s.io.Message("to complete the step: %s", s.options.completion(report, view.Selection(group.Names())))
+	}
+}

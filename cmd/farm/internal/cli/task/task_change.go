@@ -1,0 +1,203 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/base/text/present"
+	"farm/internal/work/caution"
+	"farm/internal/work/source"
+	"farm/tasks"
+)
+
+// bulkVerb describes a verb that changes tasks. The user selects them by their IDs or with
+// filter flags.
+type bulkVerb struct {
+	name, usage, description string
+	participle               string // past participle for messages, such as "retried"
+	states                   []tasks.State
+	defaultStates            string // the states that a filter selects without --state, as text
+	changeSelected           func(*connect.Connection, context.Context, tasks.Filter) iter.Seq2[string, error]
+	changeOne                func(*connect.Connection, context.Context, string) (*tasks.Info, error)
+	changeLoop               loopChange
+	flags                    []cli.Flag                     // besides those that select tasks
+	filterFlags              func(*tasks.Filter) []cli.Flag // select tasks only for this verb; can be nil
+	inOrder                  bool                           // the change of a task can depend on the change of an earlier one
+}
+
+func (a *actions) taskRetryCommand() *cli.Command {
+	return a.bulkCommand(bulkVerb{name: "retry", usage: "run failed or cancelled tasks again", participle: "retried", states: parkedStates, defaultStates: "failed",
+		description: "A retried task keeps its ID and is the last one in its queue. If it depends on a failed task, retry that one first. " +
+			"If you give the ID of a task that waits for its next attempt, the command ends that backoff, so that the task runs now. " +
+			"It also ends the wait for a change of a namespace. " +
+			"The timer of an object keeps a start time that has not come yet, and other delayed tasks run at once. " +
+			"The ID of a stopped or failed loop continues it with its own code and options.\n\n" +
+			"A selection leaves out the tasks with cautions, which are the facts that speak against a retry, and then exits with 4. " +
+			"\"farm task list --state failed\" shows them, and --accept accepts one kind. The tasks of jobs are not left out, nor are unique keys " +
+			"that nobody has used since. No selection retries a call of a token with the role call. A task that you name by its ID runs despite its cautions.",
+		filterFlags: func(f *tasks.Filter) []cli.Flag {
+			accept := cmdline.ListFlag("accept", "also retry the selected tasks with this `CAUTION`: "+strings.Join(caution.Acceptable(), ", ")+"; may be repeated",
+				func(codes []string) error {
+					f.Accept = codes
+					return caution.CheckAccepted(codes)
+				})
+			const without = "leave out each selected task that has any caution, and exit with 0"
+			return []cli.Flag{accept, &cli.BoolFlag{Name: "without-cautions", Usage: without, Destination: &f.WithoutCautions}}
+		},
+		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: a.retryLoop, inOrder: true})
+}
+
+// retrySelected retries a selection of tasks, and then tells the user about the answers in it.
+//
+//nolint:revive // bulkVerb.changeSelected has the signature of a method expression, with the receiver first
+func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f tasks.Filter) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		var answers tasks.RetriedAnswers
+		conn.RetryAllCounting(ctx, f, &answers)(yield)
+		if n := answers.Final; n > 0 {
+			a.io.Message("left out %d %s with a final answer", n, present.Noun(n, "call"))
+		}
+	}
+}
+
+// retryTask retries a task, and tells the user if the task still waits for its start time.
+//
+//nolint:revive // bulkVerb.changeOne has the signature of a method expression, with the receiver first
+func (a *actions) retryTask(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
+	i, err := conn.Retry(ctx, id)
+	switch sleeps := err == nil && i.State == tasks.Queued && i.Attempt == 0 && i.NotBefore.After(time.Now()); {
+	case sleeps && source.Named(i.Source).KeepsStart():
+		a.io.Message("task %s is the timer of an object, so it keeps its start time %s", id, view.Time(i.NotBefore))
+	case sleeps:
+		a.io.Message("task %s has not run yet, so it keeps its start time: to run it now, cancel it and then retry it", id)
+	}
+	return i, err
+}
+
+func (a *actions) taskCancelCommand() *cli.Command {
+	return a.bulkCommand(bulkVerb{name: "cancel", usage: "cancel tasks", participle: "cancelled", states: []tasks.State{tasks.Queued, tasks.Running}, defaultStates: "queued or running",
+		description: "A queued task is cancelled at once, and a running one is stopped. Finished tasks stay unchanged.\n\n" +
+			"The ID of a loop stops it after its present round. The command waits until that round is stored, or takes ten seconds longer than twice " +
+			"a recent round. If the round cannot end, repeat the command: it then cancels that round, and keeps the rounds before it.",
+		changeSelected: (*connect.Connection).CancelAll, changeLoop: stopLoop, changeOne: (*connect.Connection).Cancel})
+}
+
+// parkedStates are the states in which a task can be retried and removed.
+var parkedStates = []tasks.State{tasks.Failed, tasks.Cancelled, tasks.Unheard}
+
+// stateUsage returns the help of --state.
+func (b bulkVerb) stateUsage() string {
+	var whole, parts []string
+	for _, s := range b.states {
+		if s == tasks.Unheard || s == tasks.Unconfirmed {
+			parts = append(parts, string(s))
+		} else {
+			whole = append(whole, string(s))
+		}
+	}
+	last := len(whole) - 1
+	usage := "select only tasks in `STATE`: " + strings.Join(whole[:last], ", ") + " or " + whole[last]
+	if len(parts) > 0 {
+		usage += ". For a part of the failed tasks, use " + strings.Join(parts, " or ")
+	}
+	return fmt.Sprintf("%s (default: %s)", usage, b.defaultStates)
+}
+
+func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
+	var f tasks.Filter
+	var every bool
+	verb := "task " + b.name
+	flags := append(filterFlags(&f),
+		&cli.BoolFlag{Name: "all", Usage: "select all tasks of the farm in --state", Destination: &every},
+		stateFlag(b.stateUsage(), &f.State, b.states...))
+	flags = append(flags, b.flags...)
+	if b.filterFlags != nil {
+		flags = append(flags, b.filterFlags(&f)...)
+	}
+	return &cli.Command{
+		Name: b.name, Usage: b.usage, UsageText: fmt.Sprintf("farm task %s [flags] ID... | --queue QUEUE | --all", b.name), Flags: cmdline.ClientFlags(flags...),
+		Description: b.description + "\n\n" +
+			"Instead of IDs, you can give flags such as --queue, --job, --cause or --since to select tasks, or --all. " +
+			"The command then changes each selected task whose state is " + b.defaultStates + ". It does not ask for confirmation. It prints " +
+			"the IDs and the number of the changed tasks, and the reason for each task that it cannot change.",
+		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
+			many := every || isSelective(&f)
+			switch {
+			case many == (len(args) > 0):
+				return cmdline.UsageErrorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
+			case !many && f.State != "":
+				return cmdline.UsageErrorf("%s: --state needs --all or another flag that selects tasks", verb)
+			case !many && len(f.Accept) > 0:
+				return cmdline.UsageErrorf("%s: --accept needs --all or another flag that selects tasks; an ID accepts all cautions of its task", verb)
+			case !many && f.WithoutCautions:
+				return cmdline.UsageErrorf("%s: --without-cautions needs --all or another flag that selects tasks", verb)
+			}
+			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				ctx = a.io.WithRemarks(ctx)
+				if many {
+					return a.runBulk(&b, b.changeSelected(conn, ctx, f), &f, c.Bool("json"))
+				}
+				each := cmdline.ForEach
+				if b.inOrder {
+					each = cmdline.ForEachInOrder
+				}
+				return each(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
+					i, err := b.changeOne(conn, ctx, id)
+					l, err := loopInstead(ctx, conn, id, err)
+					if l != nil {
+						return a.changeLoop(ctx, conn, b.changeLoop, l, c.Bool("json"))
+					}
+					if err != nil || i == nil || !c.Bool("json") {
+						return nil, err
+					}
+					return func() error { return a.io.PrintJSON(view.Task(i)) }, nil
+				})
+			})
+		}),
+	}
+}
+
+// runBulk prints the ID of each changed task, the reason for each refused one, and then
+// both numbers.
+func (a *actions) runBulk(b *bulkVerb, done iter.Seq2[string, error], f *tasks.Filter, asJSON bool) error {
+	var refused error
+	n, bad := 0, 0
+	tell := func() {
+		text := fmt.Sprintf("%s %d %s", b.participle, n, present.Noun(n, "task"))
+		if bad > 0 {
+			text += fmt.Sprintf(", %d refused", bad)
+		}
+		a.io.Message("%s%s", text, filterText(f))
+	}
+	for id, err := range done {
+		switch {
+		case id == "":
+			tell()
+			return err
+		case err != nil:
+			bad++
+			a.io.Message("%v", err)
+			refused = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+			continue
+		}
+		n++
+		if asJSON {
+			if err := a.io.PrintJSON(view.IDJSON{ID: id}); err != nil {
+				return err
+			}
+			continue
+		}
+		fmt.Fprintln(a.io.Out, id)
+	}
+	tell()
+	return errors.Join(refused)
+}

@@ -1,0 +1,159 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/internal/base/text/present"
+	"farm/internal/work/caution"
+	"farm/tasks"
+)
+
+// Limits of the search for the tasks that have ended before a large job.
+const (
+	searchedPages = 10
+	tasksPerPage  = 1000
+)
+
+// showTasks prints a list as a table, or as JSON.
+func (a *actions) showTasks(list []*tasks.Info, asJSON bool) error {
+	head := []string{"ID", "STATE", "NAMESPACE", "QUEUE", "ATTEMPT", "WORKER", "SUBMITTED", "TOOK", "RESULT"}
+	methodColumn := len(head) // scripts count the columns
+	if a.io.OutTerm {
+		methodColumn = slices.Index(head, "QUEUE")
+	}
+	showsMethods := slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Method != "" })
+	if showsMethods {
+		head = slices.Insert(head, methodColumn, "METHOD")
+	}
+	handlerColumn := slices.Index(head, "QUEUE")
+	showsHandlers := a.io.OutTerm && slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Handler != "" })
+	if showsHandlers {
+		head = slices.Insert(head, handlerColumn, "HANDLER")
+	}
+	sourceColumn := slices.Index(head, "NAMESPACE")
+	showsSources := a.io.OutTerm && slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Source != "" })
+	if showsSources {
+		head = slices.Insert(head, sourceColumn, "SOURCE")
+	}
+	showsCautions := slices.ContainsFunc(list, func(i *tasks.Info) bool { return len(i.Cautions) > 0 })
+	cautionColumn := len(head)
+	if a.io.OutTerm {
+		cautionColumn = slices.Index(head, "STATE") + 1
+	}
+	if showsCautions {
+		head = slices.Insert(head, cautionColumn, "CAUTIONS")
+	}
+	t := a.io.Table(head...).KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "SOURCE", "NAMESPACE", "SUBMITTED")
+	for _, i := range list {
+		if asJSON {
+			if err := a.io.PrintJSON(view.Task(i)); err != nil {
+				return err
+			}
+			continue
+		}
+		row := []any{i.ID, i.State, i.Namespace, i.Queue, i.Attempt, i.Worker, a.io.TimeText(i.Submitted), taskDuration(i), a.resultText(i)}
+		if showsMethods {
+			row = slices.Insert(row, methodColumn, any(view.MethodText(i)))
+		}
+		if showsHandlers {
+			row = slices.Insert(row, handlerColumn, any(i.Handler))
+		}
+		if showsSources {
+			row = slices.Insert(row, sourceColumn, any(i.Source))
+		}
+		if showsCautions {
+			row = slices.Insert(row, cautionColumn, any(strings.Join(i.Cautions, ",")))
+		}
+		t.Row(row...)
+	}
+	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
+		t.Print()
+	}
+	if !asJSON && showsCautions {
+		a.explainCautions(list)
+	}
+	return nil
+}
+
+// explainCautions prints the meaning of each caution code in a table.
+func (a *actions) explainCautions(list []*tasks.Info) {
+	var listed caution.Tally
+	for _, i := range list {
+		listed.Add(i.Cautions)
+	}
+	a.io.Message("listed %v", &listed)
+}
+
+func succeededInJob(i *tasks.Info) bool { return i.Job != "" && i.State == tasks.Succeeded }
+
+// showWithoutBatches prints an unfiltered list without the succeeded tasks of jobs. One map can
+// fill the whole list with them, so older tasks take their rows.
+func (a *actions) showWithoutBatches(ctx context.Context, conn *connect.Connection, list []*tasks.Info, limit int) error {
+	rows := slices.DeleteFunc(slices.Clone(list), succeededInJob)
+	if len(rows) == len(list) {
+		return a.showTasks(list, false)
+	}
+	examined := len(list)
+	if len(list) == limit {
+		older, n, err := olderTasks(ctx, conn, list, limit-len(rows))
+		if err != nil {
+			return err
+		}
+		rows = append(rows, older...)
+		examined += n
+	}
+	if err := a.showTasks(rows, false); err != nil {
+		return err
+	}
+	a.io.Message(`left out the succeeded tasks of jobs (%d of the newest %d %s): see "farm job list", or add --job or --limit`,
+		examined-len(rows), examined, present.Noun(examined, "task"))
+	return nil
+}
+
+// olderTasks continues a list that ends with a finished task, and skips the succeeded tasks of
+// jobs. It uses a search, which does not download the results of the skipped tasks.
+func olderTasks(ctx context.Context, conn *connect.Connection, list []*tasks.Info, wanted int) (found []*tasks.Info, examined int, err error) {
+	listed := map[string]bool{}
+	for _, i := range list {
+		listed[i.ID] = true
+	}
+	// Until is exclusive, and several tasks can end at the same time.
+	f := tasks.Filter{Until: list[len(list)-1].Finished.Add(time.Nanosecond), Limit: tasksPerPage}
+	page := &tasks.TaskPage{}
+	for range searchedPages {
+		if page, err = conn.Search(ctx, f, page.Next); err != nil {
+			return nil, 0, err
+		}
+		for _, i := range page.Tasks {
+			if listed[i.ID] {
+				continue
+			}
+			if succeededInJob(i) {
+				examined++
+				continue
+			}
+			whole, err := conn.Get(ctx, i.ID)
+			if errors.Is(err, tasks.ErrNotFound) { // its retention has just ended
+				continue
+			}
+			if err != nil {
+				return nil, 0, err
+			}
+			examined++
+			found = append(found, whole)
+			if len(found) == wanted {
+				return found, examined, nil
+			}
+		}
+		if page.Next == "" {
+			break
+		}
+	}
+	return found, examined, nil
+}

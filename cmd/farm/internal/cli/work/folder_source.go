@@ -1,0 +1,54 @@
+package work
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"go/types"
+	"strings"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/program/gobuild"
+	"farm/tasks"
+)
+
+// programPointer ends those refusals of cells that do not apply to programs. It would confuse the author of one.
+const programPointer = "; a program can use it (docs/programs.md)"
+
+// Signature returns the type of a function that tasks can call.
+func (f *Folder) Signature(ctx context.Context, streams *console.Streams, call string) (*types.Signature, error) {
+	sig, err := f.Package.Signature(ctx, call)
+	return sig, sourceFailed(ctx, streams, err)
+}
+
+// sourceFailed handles an error that occurred while farm read the source. It prints the compiler's messages
+// unchanged, and turns other errors into usage errors.
+func sourceFailed(ctx context.Context, streams *console.Streams, err error) error {
+	if _, compile := errors.AsType[*gobuild.CompileError](err); compile || err == nil || ctx.Err() != nil {
+		return BuildFailed(streams, err)
+	}
+	return cmdline.UsageErrorf("%v", err)
+}
+
+// Fold returns the cell with the function of a fold and the declarations that it needs. If a cell cannot
+// run them, Fold prints the reason with the position in the package.
+func (f *Folder) Fold(ctx context.Context, streams *console.Streams, engine, name string) (Source, error) {
+	src := Source{Name: f.Dir, Engine: engine}
+	fold, err := f.Package.Fold(ctx, name)
+	if err != nil {
+		return src, sourceFailed(ctx, streams, err)
+	}
+	src.Text, src.fold = fold.Text, fold
+	refusal, refused := errors.AsType[*tasks.TaskError](src.check(nil))
+	if !refused {
+		return src, nil
+	}
+	if err := f.Check(ctx); err != nil { // the compiler reports syntax errors
+		return src, sourceFailed(ctx, streams, err)
+	}
+	message, reason := fold.Locate(refusal.Message)
+	streams.Lines(strings.ReplaceAll(message, programPointer, ""))
+	streams.Message("the fold %s keeps its variables in a namespace, so it runs as a cell%s. Move such code into the function of the map, which runs as a program", name, reason)
+	return src, fmt.Errorf("%w (%w)", cmdline.ErrSilent, refusal)
+}

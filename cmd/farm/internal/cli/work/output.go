@@ -1,0 +1,94 @@
+package work
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/work/kinds"
+	"farm/internal/work/wording"
+	"farm/tasks"
+)
+
+// Follow waits for the end of a task. With show it also prints the output as it arrives.
+func Follow(ctx context.Context, streams *console.Streams, conn *connect.Connection, id string, show bool) (*tasks.Info, error) {
+	if !show {
+		info, err := conn.Wait(ctx, id)
+		if info != nil {
+			err = nil // info has the error of the task
+		}
+		return info, err
+	}
+	return console.NewOutput(streams).Follow(ctx, conn.Client, id)
+}
+
+// ShowOutcome shows a finished task: as a JSON object, or its value or failure as text.
+func ShowOutcome(streams *console.Streams, src Source, info *tasks.Info, asJSON bool, prefix string) error {
+	err := info.Err()
+	if !asJSON {
+		return TaskEnd(streams, src, info, err, prefix)
+	}
+	if e := streams.PrintJSON(view.Task(info)); e != nil || err == nil {
+		return e
+	}
+	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+}
+
+// TaskEnd shows the value of a task, or the reason for its failure. info may be nil.
+func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, prefix string) error {
+	var failure *tasks.TaskError
+	if errors.As(err, &failure) {
+		PrintFailure(streams, src, failure, prefix)
+		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+	}
+	if err != nil {
+		return err
+	}
+	switch {
+	case info == nil:
+		return nil
+	case info.Kind == string(kinds.Command):
+		out, err := tasks.CommandOutput(info.Value)
+		if err == nil {
+			_, err = streams.Out.Write(out)
+		}
+		return err
+	}
+	return streams.ShowTaskValue(info, prefix)
+}
+
+// PrintFailure prints the reason for a task's failure, with positions that editors and
+// terminals can open.
+func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, prefix string) {
+	msg := src.addName(err.Message)
+	isAnswer := err.Kind == kinds.ReturnedError && src.Name == string(kinds.Program)
+	isAboutSource := err.Kind == "compile" || err.Kind == "not-allowed"
+	if isAnswer {
+		msg = err.Message
+	} else if !isAboutSource || msg == "" {
+		msg = wording.SinglePanic(wording.Failure(err.Kind, msg))
+	}
+	var b strings.Builder
+	fmt.Fprintln(&b, msg)
+	for _, frame := range err.Stack {
+		fmt.Fprintf(&b, "\tat %s\n", src.nameFrame(frame))
+	}
+	if prefix == "" {
+		fmt.Fprint(streams.Err, console.Visible(b.String()))
+		return
+	}
+	console.Prefixed(streams.Err, prefix, console.Visible(b.String()))
+}
+
+// ReportWorkContinues tells the user after Ctrl-C that the work continues, and which
+// command returns to it.
+func ReportWorkContinues(ctx context.Context, streams *console.Streams, what, how string) {
+	if errors.Is(context.Cause(ctx), cmdline.ErrInterrupted) {
+		streams.Message("%s continues; use \"%s\" to return to it", what, how)
+	}
+}

@@ -1,0 +1,95 @@
+package work
+
+import (
+	"bytes"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/view/console"
+)
+
+// maxSearchedBytes is the greatest size of a shared file in which adviseOnPaths looks for the paths of the others.
+const maxSearchedBytes = 256 << 10
+
+// AddOwnPaths lets a command find the file of "--file scripts/sim.R" as scripts/sim.R too. shared is the result of SharedFiles for flags.
+//
+// A run sees the further folder, as in "cat *", and a continued job must have the same files as before. So the files get their
+// paths only if the command line has one of these paths, and does not create their folders itself.
+func AddOwnPaths(streams *console.Streams, shared map[string]string, flags, command []string) {
+	var paths []string
+	for _, flag := range flags {
+		path := filepath.Clean(flag)
+		if _, named := nameOfFile(flag); named == flag && filepath.IsLocal(path) && filepath.Dir(path) != "." {
+			paths = append(paths, path)
+		}
+	}
+	if len(paths) == 0 || len(command) == 0 {
+		return
+	}
+	line := strings.Join(command, " ")
+	isTaken := func(path string) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(shared)), func(name string) bool { return overlaps(name, path) })
+	}
+	paths = slices.DeleteFunc(paths, func(path string) bool { return isTaken(path) || makesFolderOf(line, path) })
+	slices.Sort(paths) // a folder comes before its files
+	if !slices.ContainsFunc(paths, func(path string) bool { return hasPath(line, path) }) {
+		adviseOnPaths(streams, shared, paths)
+		return
+	}
+	for _, path := range paths {
+		if !isTaken(path) {
+			shared[path] = path
+		}
+	}
+}
+
+// makesFolderOf reports whether a command line has a mkdir with the first folder of a path.
+func makesFolderOf(line, path string) bool {
+	folder, _, _ := strings.Cut(path, "/")
+	return slices.ContainsFunc(strings.Split(line, "mkdir")[1:], func(after string) bool {
+		if end := strings.IndexAny(after, ";&|\n"); end >= 0 {
+			after = after[:end]
+		}
+		return hasPath(after, folder)
+	})
+}
+
+// adviseOnPaths tells the user of a path that the run lacks, but that the text of another shared file has. That text can be a
+// comment, or create the path itself, so it decides nothing.
+func adviseOnPaths(streams *console.Streams, shared map[string]string, paths []string) {
+	for _, name := range slices.Sorted(maps.Keys(shared)) {
+		file := shared[name]
+		info, err := os.Stat(file)
+		if err != nil || !info.Mode().IsRegular() || info.Size() > maxSearchedBytes {
+			continue
+		}
+		content, _ := os.ReadFile(file) // the submission reports a file that cannot be read
+		if bytes.IndexByte(content, 0) >= 0 {
+			continue
+		}
+		for _, path := range paths {
+			if path != filepath.Clean(file) && hasPath(string(content), path) {
+				streams.Message("warning: %s names %s, which arrives as %s; to keep its path, write --file %[2]s=%[2]s",
+					console.Visible(file), console.Visible(path), console.Visible(filepath.Base(path)))
+				return
+			}
+		}
+	}
+}
+
+// hasPath reports whether a text has a relative path, and not only a longer name that ends with it.
+func hasPath(text, path string) bool {
+	pieces := strings.Split(text, path)
+	return slices.ContainsFunc(pieces[:len(pieces)-1], func(before string) bool {
+		before = strings.TrimSuffix(before, "./")
+		return before == "" || strings.ContainsAny(before[len(before)-1:], " \t\n'\"`=:,;|&<>([@")
+	})
+}
+
+// overlaps reports whether two clean paths are the same, or one lies in the other.
+func overlaps(a, b string) bool {
+	return a == "." || strings.HasPrefix(a+"/", b+"/") || strings.HasPrefix(b+"/", a+"/")
+}

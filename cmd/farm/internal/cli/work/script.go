@@ -1,0 +1,42 @@
+package work
+
+import (
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/command/argv"
+	"farm/internal/command/shell"
+)
+
+// ShellFlag returns the flag that lets /bin/sh run a command.
+func ShellFlag(to *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "shell", Usage: "run the command with " + argv.Shell + ", so that it can have pipes and redirections", Destination: to}
+}
+
+// BashFlag returns the flag that lets bash run a command.
+func BashFlag(to *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "bash", Usage: "run the command with bash, and fail if a command or any stage of a pipe fails. A stage that \"| head\" ends is no failure", Destination: to}
+}
+
+// WarnOfMissingPrograms tells the user of a program with a relative path that a script for /bin/sh will probably not find,
+// because that shell goes on after such a failure. shared is as in tasks.Task.
+func WarnOfMissingPrograms(streams *console.Streams, command []string, shared map[string]string, grants []string) {
+	script := argv.Script(command)
+	for _, p := range shell.Programs(script) {
+		if !shell.IsRelative(p.Name) || strings.HasPrefix(script, p.Name) {
+			continue // a missing first program is an error of its own
+		}
+		top, _, _ := strings.Cut(path.Clean(p.Name), "/")
+		provided := shared[top] != "" || shared["."] != "" || shared[path.Clean(p.Name)] != "" ||
+			slices.ContainsFunc(grants, func(g string) bool { return strings.HasSuffix(g, ":"+top) })
+		if _, err := os.Stat(p.Name); err != nil && !provided {
+			streams.Message("warning: this machine lacks the program %s, so a run has it only if the command creates it", p.Name)
+			return
+		}
+	}
+}

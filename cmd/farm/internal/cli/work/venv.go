@@ -1,0 +1,54 @@
+package work
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/command/argv"
+	"farm/internal/command/shell"
+	"farm/internal/command/venv"
+)
+
+// WarnOfEnvironment tells the user if the PATH of this process finds an interpreter of the command in a virtual environment,
+// because the workers search their own PATH. It is no error, since they may have such an environment too.
+func WarnOfEnvironment(streams *console.Streams, command []string, isScript bool) {
+	line := argv.Quote(command)
+	if isScript {
+		line = argv.Script(command)
+	}
+	for _, p := range shell.Programs(line) {
+		name := p.Name
+		if strings.Contains(name, "/") {
+			name = searchedInterpreter(name)
+		}
+		if path, err := exec.LookPath(name); err == nil && venv.Of(path) != "" {
+			streams.Message("warning: your %s belongs to the virtual environment %s, but a worker uses the one in its own PATH; --here uses yours", name, venv.Of(path))
+			return
+		}
+	}
+}
+
+// searchedInterpreter returns NAME for a script that begins with "#!/usr/bin/env NAME", and otherwise "".
+func searchedInterpreter(path string) string {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	const lineBytes = 256                                   // Linux reads no more
+	start, _ := io.ReadAll(io.LimitReader(file, lineBytes)) // the submission reports a file that cannot be read
+	line, _, _ := strings.Cut(string(start), "\n")
+	line, isScript := strings.CutPrefix(line, "#!")
+	words := slices.DeleteFunc(strings.Fields(line), func(word string) bool { return word[0] == '-' })
+	if !isScript || len(words) < 2 || !strings.HasSuffix(words[0], "/env") {
+		return ""
+	}
+	return words[1]
+}

@@ -1,0 +1,88 @@
+package httpapi
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"farm/cmd/farm/internal/view"
+	"farm/internal/base/text/plainjson"
+)
+
+// writeJSON sends an answer. It writes nothing if it returns an error.
+func writeJSON(w http.ResponseWriter, status int, v any) error {
+	var large largeValues
+	body, err := plainjson.Marshal(large.takeFrom(v))
+	if err != nil {
+		return err
+	}
+	pieces := large.putInto(append(body, '\n'))
+	size := 0
+	for _, piece := range pieces {
+		size += len(piece)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(size))
+	allowTransfer(w)
+	w.WriteHeader(status)
+	for _, piece := range pieces {
+		_, _ = w.Write(piece) // the client notices a short answer by its length
+	}
+	return nil
+}
+
+// largeValues keeps the large results and variables of an answer away from encoding/json, which would need four times their size.
+type largeValues struct {
+	mark   json.RawMessage // a random text that stands for each value
+	values [][]byte        // in the order of the answer
+}
+
+// takeFrom returns a copy of an answer that has the mark in place of each large value.
+func (l *largeValues) takeFrom(answer any) any {
+	switch a := answer.(type) {
+	case view.VariableJSON:
+		l.take(&a.Value)
+		return a
+	case view.ReadJSON:
+		l.take(&a.Value)
+		return a
+	case view.TaskJSON:
+		l.take(&a.Value)
+		a.Results = slices.Clone(a.Results)
+		for i := range a.Results {
+			l.take(&a.Results[i])
+		}
+		return a
+	case ResultPage:
+		a.Results = slices.Clone(a.Results)
+		for i := range a.Results {
+			l.take(&a.Results[i].Value)
+		}
+		return a
+	}
+	return answer
+}
+
+func (l *largeValues) take(value *json.RawMessage) {
+	if len(*value) <= directBytes || bytes.IndexByte(*value, '\n') >= 0 || !json.Valid(*value) {
+		return // encoding/json keeps the answer on one line, or reports the error
+	}
+	if l.mark == nil {
+		l.mark = strconv.AppendQuote(nil, rand.Text())
+	}
+	l.values = append(l.values, *value)
+	*value = l.mark
+}
+
+// putInto returns the pieces of an encoded answer, with the values in place of the marks.
+func (l *largeValues) putInto(rest []byte) (pieces [][]byte) {
+	for _, value := range l.values {
+		before, after, _ := bytes.Cut(rest, l.mark)
+		pieces = append(pieces, before, value)
+		rest = after
+	}
+	return append(pieces, rest)
+}

@@ -1,0 +1,49 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/sys/budget"
+)
+
+// followLog sends what "farm logs -f" prints, and ends with the task.
+func followLog(c *call) error {
+	info, err := c.getTask(c.r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	c.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w := flusher{c.w}
+	out := console.NewOutput(&console.Streams{Out: w, Err: w})
+	if info.State.Final() || c.r.Method == http.MethodHead {
+		out.Finish(info)
+		return nil
+	}
+	c.dropResult()
+	_, _ = w.Write(nil) // sends the header; if the client is gone, the context ends
+	for e, err := range c.farm.Watch(budget.ForResults(c.r.Context(), c.reserveResult), info.ID) {
+		switch {
+		case err != nil:
+		case e.Output != nil:
+			out.Add(e.Output)
+		case e.Task != nil:
+			out.Finish(e.Task)
+			allowTransfer(c.w)
+			return nil
+		}
+	}
+	panic(http.ErrAbortHandler) // breaks the connection, so that the client does not take the log for complete
+}
+
+// flusher sends each piece of text at once.
+type flusher struct{ w http.ResponseWriter }
+
+func (f flusher) Write(p []byte) (int, error) {
+	allowTransfer(f.w)
+	n, err := f.w.Write(p)
+	if err != nil {
+		return n, err
+	}
+	return n, http.NewResponseController(f.w).Flush()
+}

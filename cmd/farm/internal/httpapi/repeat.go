@@ -1,0 +1,154 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"farm/internal/work/taskopts"
+	"farm/internal/work/wording"
+	"farm/tasks"
+)
+
+// A repeated Idempotency-Key has no further effect. A request that creates a task or job has the key as its ID. Any other
+// request leaves a receipt in the farm, so that every node recognizes its repetition.
+
+// receipt returns the note that the first request with this key, method and path has left. It stores the given note if
+// there is none, unless that note is empty. Without an Idempotency-Key it returns the given note.
+func (c *call) receipt(note string) (string, error) {
+	id, err := c.requestID()
+	if err != nil || id == "" {
+		return note, err
+	}
+	key := fmt.Sprintf("http-%x", sha256.Sum256(fmt.Appendf(nil, "%s %s %s", id, c.r.Method, c.r.URL.Path)))
+	content := fmt.Sprintf("%.16x ", sha256.Sum256(c.body))
+	if note != "" {
+		note = content + note
+	}
+	stored, err := c.farm.Receipt(c.ctx, key, note)
+	first, same := strings.CutPrefix(stored, content)
+	if stored != "" && !same {
+		return "", refuse(http.StatusConflict, "farm has accepted an earlier request with this Idempotency-Key and another body: "+
+			"use another key only for a new change, because the same change would then be made twice")
+	}
+	return first, err
+}
+
+// once calls change, unless an earlier request with the same Idempotency-Key has done that successfully.
+func (c *call) once(change func() error) error {
+	if note, err := c.receipt(""); err != nil || note != "" {
+		return err
+	}
+	if err := change(); err != nil {
+		return err
+	}
+	_, err := c.receipt("done")
+	return err
+}
+
+// jobRun identifies a job among those with its ID, and the retry in which it is. It is zero if there is no such job.
+type jobRun struct {
+	created int64
+	retries uint64 // see retriesOf
+
+	inPipeline bool // not in a receipt
+}
+
+// retriesOf returns the number of the retries of a job, or of all jobs in its pipeline.
+func retriesOf(job *tasks.Job) (sum uint64) {
+	for _, stage := range job.Stages() {
+		sum += stage.Retries
+	}
+	return max(sum, job.Retries)
+}
+
+// jobRunNote is the format of a jobRun in a receipt.
+const jobRunNote = "%d %d"
+
+// jobAtFirstRequest returns the job in the path as the first request with this Idempotency-Key has found it, and as it is now.
+// A repetition must act only on the former. It can then complete a request that was interrupted, but cannot do more.
+func (c *call) jobAtFirstRequest() (first, now jobRun, err error) {
+	job, err := c.farm.InspectJob(c.ctx, c.r.PathValue("id"))
+	switch {
+	case err == nil:
+		now = jobRun{created: job.Created.UnixNano(), retries: retriesOf(job), inPipeline: len(job.Stages()) > 0}
+	case !errors.Is(err, tasks.ErrNotFound):
+		return first, now, err
+	}
+	note, err := c.receipt(fmt.Sprintf(jobRunNote, now.created, now.retries))
+	if err == nil {
+		_, err = fmt.Sscanf(note, jobRunNote, &first.created, &first.retries)
+	}
+	return first, now, err
+}
+
+func noSuchJob(id string) error {
+	return refuse(http.StatusNotFound, "the job %s that this Idempotency-Key refers to does not exist", id)
+}
+
+// compareWithJob returns a conflict if the job of a request exists with other work, inputs or options. done reports that
+// the request is a repetition which has nothing left to do.
+func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *tasks.Map) (done bool, err error) {
+	if spec.ID == "" {
+		return false, nil
+	}
+	job, err := c.farm.JobHandle(run.ID).Get(ctx)
+	if errors.Is(err, tasks.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if err := run.Check(ctx); err != nil {
+		return false, err
+	}
+	keyed := c.r.Header.Get("Idempotency-Key") != ""
+	done = keyed && hasWholeRequest(job, spec)
+	existing, err := c.farm.MapOptions(ctx, run.ID)
+	if existing == nil {
+		return done, err
+	}
+	if spec.Call != "" { // below level 10, each division raises the priority of a task
+		existing.Priority = min(existing.Priority, spec.Priority)
+	}
+	mayRaise := !keyed && job.State == "cancelled"
+	accept := func(has, wants *taskopts.Values) { acceptLimits(has, wants, job, mayRaise) }
+	return done, compareOptions(wording.Existing("job", run.ID, job.State), existing, taskopts.Of(spec), len(spec.Command) > 0, accept)
+}
+
+// hasWholeRequest reports whether a job has got all that a request can give it: the inputs up to its end or its stop, and the limits.
+func hasWholeRequest(job *tasks.Job, spec *tasks.Map) bool {
+	has := func(limit, asked int) bool { return asked == 0 || max(asked, 0) == limit }
+	hasInputs := job.Incomplete == "" || job.Stopped != ""
+	return hasInputs && has(job.StopAfter, spec.StopAfter) && has(job.Concurrency, spec.Concurrency)
+}
+
+// acceptLimits copies those limits of a request to the options of its job that are no conflict. These are higher limits if
+// the request may raise them, and lower ones if a retry of the job may have raised them since the first request.
+func acceptLimits(has, wants *taskopts.Values, job *tasks.Job, mayRaise bool) {
+	isCommand := job.Command != ""
+	accepts := func(order int) bool {
+		isRaise := order > 0 && mayRaise
+		wasRaised := order < 0 && job.Retries > 0
+		return isRaise || wasRaised
+	}
+	if accepts(cmp.Compare(taskopts.TimeLimit(wants.Timeout, isCommand), taskopts.TimeLimit(has.Timeout, isCommand))) {
+		has.Timeout = wants.Timeout
+	}
+	if accepts(cmp.Compare(wants.CPUs, has.CPUs)) {
+		has.CPUs = wants.CPUs
+	}
+	if accepts(cmp.Compare(wants.Memory, has.Memory)) {
+		has.Memory = wants.Memory
+	}
+	if accepts(cmp.Compare(wants.Retries, has.Retries)) {
+		has.Retries = wants.Retries
+	}
+	if has.Retries == wants.Retries && (has.Backoff == 0 || wants.Backoff == 0) { // only tasks that began with retries have a backoff
+		has.Backoff, has.BackoffMax = wants.Backoff, wants.BackoffMax
+	}
+}

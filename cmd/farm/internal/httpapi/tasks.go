@@ -1,0 +1,265 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/cmd/farm/internal/view"
+	"farm/internal/base/sys/budget"
+	"farm/internal/work/awaited"
+	"farm/internal/work/names"
+	"farm/internal/work/rerun"
+	"farm/internal/work/taskopts"
+	"farm/tasks"
+)
+
+// Submission is a task to submit. Its fields have the names that they have in the answers.
+type Submission struct {
+	ID        string            `json:"id,omitempty" about:"ID of the task, instead of the header Idempotency-Key"`
+	Source    string            `json:"source,omitempty" about:"Go source of a cell"`
+	Namespace string            `json:"namespace,omitempty" about:"namespace of the cell or method; none for a private one"`
+	Engine    string            `json:"engine,omitempty" about:"engine of the cell: vm or yaegi"`
+	Call      string            `json:"call,omitempty" about:"function of the source or the namespace to call for each of inputs, or a deployed method such as Account.Deposit"`
+	Inputs    jsonList          `json:"inputs,omitempty" about:"inputs of that function; a method has at most one, which is an array for several parameters"`
+	Handler   string            `json:"handler,omitempty" about:"handler to call instead of a cell"`
+	Input     json.RawMessage   `json:"input,omitempty" about:"input of the handler"`
+	Command   []string          `json:"command,omitempty" about:"name and arguments of a command that the workers have, instead of a cell"`
+	Env       map[string]string `json:"env,omitempty" about:"further environment variables of the command"`
+	Args      map[string]string `json:"args,omitempty" about:"named texts that the code can read"`
+	NotBefore time.Time         `json:"not_before,omitzero" about:"earliest start, instead of delay"`
+	taskopts.JSON
+}
+
+// TaskPage is one page of a list of tasks.
+type TaskPage struct {
+	Tasks    []view.TaskJSON `json:"tasks" about:"tasks without their values and output"`
+	Next     string          `json:"next,omitempty" about:"cursor of the next page; none at the end"`
+	Indexing bool            `json:"indexing,omitempty" about:"whether older tasks are missing, because a node has just started and is still reading them"`
+}
+
+var optionsToTask = taskopts.NewCopier[tasks.Task, taskopts.Values]()
+
+func submitTask(c *call) error {
+	var s Submission
+	if err := c.decode(&s); err != nil {
+		return err
+	}
+	options, err := readOptions(&s.JSON)
+	if err != nil {
+		return err
+	}
+	options.At = s.NotBefore
+	t := tasks.Task{ID: s.ID, Source: s.Source, Namespace: s.Namespace, Engine: s.Engine, Call: s.Call, Inputs: s.Inputs.slice(), Handler: s.Handler, Input: s.Input,
+		Command: s.Command, Env: s.Env, IgnoreExported: true, Args: s.Args}
+	optionsToTask.Copy(&t, options)
+	return c.submit(t)
+}
+
+// checkTask returns an error if the fields of a task do not suit each other, or are too large.
+func checkTask(t tasks.Task) error {
+	switch {
+	case t.Source == "" && t.Call == "" && t.Handler == "" && len(t.Command) == 0:
+		return badRequest("the task has nothing to run: it needs source, call, handler or command")
+	case len(t.Inputs) > 0 && t.Call == "":
+		return badRequest("the field inputs needs call, the function to call for each of them; a handler has input instead")
+	case t.Call != "" && t.Handler == "" && t.Input != nil:
+		return badRequest("the field input is for a handler; a function or method has the list inputs instead")
+	case len(t.Command) > 0 && t.Input != nil && string(t.Input) != "null":
+		return badRequest("a command does not get the field input: write the value into command or env, or start a job with placeholders")
+	case t.Inputs != nil && len(t.Inputs) == 0 && t.Call != "":
+		return badRequest("the field inputs is empty; to call the function once without arguments, leave it out")
+	case size(t) > MaxTaskBytes:
+		return refuse(http.StatusRequestEntityTooLarge, "the code, inputs and arguments of the task have %d bytes, the limit is %d", size(t), MaxTaskBytes)
+	case len(t.Input) > tasks.MaxInput:
+		return refuse(http.StatusRequestEntityTooLarge, "the input has %d bytes, the limit is %d", len(t.Input), tasks.MaxInput)
+	}
+	// A command with a relative path would travel with the task, from the disk of this node.
+	if len(t.Command) > 0 && strings.Contains(t.Command[0], "/") && !path.IsAbs(t.Command[0]) {
+		return badRequest("the command %s has a relative path, but only a job can have files: start one, or name a program that the workers have", names.Quote(t.Command[0]))
+	}
+	return nil
+}
+
+// submit submits a task, and answers with it.
+func (c *call) submit(t tasks.Task) error {
+	id, err := c.chooseID(t.ID)
+	if err != nil {
+		return err
+	}
+	if err := checkTask(t); err != nil {
+		return err
+	}
+	t.ID = id
+	h, err := c.send(t)
+	if err != nil {
+		return err
+	}
+	if id != "" && h.Existing != "" {
+		if err := c.compareWithTask(&t); err != nil {
+			return err
+		}
+	}
+	if h.Duplicate && c.wait > 0 {
+		if err := view.CheckKeyOwner(c.ctx, h, &t); err != nil {
+			return err
+		}
+	}
+	c.w.Header().Set("Location", Prefix+"tasks/"+url.PathEscape(h.ID)) // also after an error, because the task exists
+	info, err := c.awaitTask(h.ID, t.Call, h.Wait)
+	if err != nil {
+		return err
+	}
+	info.Duplicate = h.Duplicate
+	answer := view.Task(info)
+	if id != "" { // otherwise only this request can have created the task, before an election
+		answer.Existing = string(h.Existing)
+	}
+	if h.Duplicate {
+		return writeJSON(c.w, http.StatusOK, answer)
+	}
+	return writeJSON(c.w, http.StatusCreated, answer)
+}
+
+// maxLingeringBody limits the bodies that stay in memory while their submission waits for the task. Such a body needs
+// less than its connection, so it leaves the budget of the token.
+const maxLingeringBody = 1 << 10
+
+// send passes a task to the farm. If the request waits, a quick task can end before send returns.
+func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
+	ctx := c.ctx
+	if c.r.Header.Get("Idempotency-Key") != "" {
+		ctx = rerun.WithoutReceipt(ctx)
+	}
+	if c.wait == 0 {
+		return c.farm.Submit(ctx, t)
+	}
+	// An election repeats an unanswered submission, which would run a task again that has already expired.
+	// The repetition also finds its own task, so the first request with an ID would look like a second one.
+	if t.Keep != 0 || t.ID != "" || len(c.body) > maxLingeringBody {
+		return c.farm.Submit(awaited.Context(ctx), t)
+	}
+	c.dropBody()
+	linger := min(c.wait/2, awaited.MaxLinger)
+	began := time.Now()
+	h, err := c.farm.Submit(awaited.Lingering(ctx, linger), t)
+	c.wait -= min(time.Since(began), linger)
+	return h, err
+}
+
+// MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the same limit.
+const MaxTaskBytes = 1 << 20
+
+func size(t tasks.Task) int {
+	n := len(t.Source) + len(t.Input)
+	for _, input := range t.Inputs {
+		n += len(input)
+	}
+	for name, value := range t.Args {
+		n += len(name) + len(value)
+	}
+	return n
+}
+
+// awaitTask waits for a task if the request asks for that, and returns it. submittedCall is Task.Call if this request has
+// submitted the task.
+func (c *call) awaitTask(id, submittedCall string, wait func(context.Context) (*tasks.Info, error)) (*tasks.Info, error) {
+	var info *tasks.Info
+	err := c.await(func(ctx context.Context) (err error) {
+		info, err = wait(budget.ForResults(ctx, c.reserveResult))
+		if info != nil {
+			err = nil // info has the error of the task
+		} else {
+			awaited.Leave(ctx, id, submittedCall, c.farm.Detach)
+		}
+		return err
+	})
+	if err == nil && info == nil {
+		return c.getTask(id)
+	}
+	return info, err
+}
+
+// getTask returns a task with its result, for which it reserves memory.
+func (c *call) getTask(id string) (*tasks.Info, error) {
+	return c.farm.Get(budget.ForResults(c.ctx, c.reserveResult), id)
+}
+
+func (c *call) answerAfterWait(id string) error {
+	info, err := c.awaitTask(id, "", func(ctx context.Context) (*tasks.Info, error) { return c.farm.Wait(ctx, id) })
+	if err != nil {
+		return err
+	}
+	return writeJSON(c.w, http.StatusOK, view.Task(info))
+}
+
+// errMustWait means that a request must first wait for its task.
+var errMustWait = errors.New("the request must wait for its task")
+
+// showTask reads a finished task within a budget, because its result can be large. A request that waits holds none.
+func showTask(c *call) error {
+	id := c.r.PathValue("id")
+	err := c.answerLarge(c.budgets.lookups, func() (any, error) {
+		info, err := c.getTask(id)
+		if err != nil {
+			return nil, err
+		}
+		isUnheard := info.State == tasks.Failed && !info.Heard // only a wait hears it
+		if c.wait > 0 && (isUnheard || !info.State.Final()) {
+			return nil, errMustWait
+		}
+		return view.Task(info), nil
+	})
+	if errors.Is(err, errMustWait) {
+		return c.answerAfterWait(id)
+	}
+	return err
+}
+
+func cancelTask(c *call) error {
+	err := c.once(func() error {
+		_, err := c.farm.Cancel(c.ctx, c.r.PathValue("id"))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return showTask(c)
+}
+
+var states = []tasks.State{tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled}
+
+// taskStates are the states by which a list of tasks can select.
+var taskStates = append(slices.Clip(states), tasks.Unheard, tasks.Unconfirmed)
+
+func listTasks(c *call) error {
+	q := c.query
+	f := tasks.Filter{State: tasks.State(q.Get("state")), Queue: q.Get("queue"), Key: q.Get("key"), Namespace: q.Get("namespace"), Job: q.Get("job"),
+		Handler: q.Get("handler"), Method: q.Get("method"), Source: q.Get("source")}
+	if f.State != "" && !slices.Contains(taskStates, f.State) {
+		return badRequest("state is %s, but must be one of %v", names.Quote(string(f.State)), taskStates)
+	}
+	var err error
+	if f.Limit, err = c.limit(); err != nil {
+		return err
+	}
+	return c.answerLarge(c.budgets.lookups, func() (any, error) {
+		found, err := c.farm.Search(c.ctx, f, q.Get("cursor"))
+		if err != nil {
+			return nil, err
+		}
+		page := TaskPage{Tasks: []view.TaskJSON{}, Next: found.Next, Indexing: found.Indexing}
+		for _, info := range found.Tasks {
+			t := view.Task(info)
+			t.Stdout, t.Stderr = nil, nil // a list does not know the output
+			page.Tasks = append(page.Tasks, t)
+		}
+		return page, nil
+	})
+}

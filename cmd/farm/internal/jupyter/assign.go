@@ -1,0 +1,78 @@
+package jupyter
+
+import (
+	"errors"
+	"fmt"
+
+	"farm/internal/namespace"
+	"farm/tasks"
+)
+
+// nextSuffix follows the name of a variable in the name of the temporary variable that receives its next value. An ID
+// ends that name, because another kernel can assign to the same variable at the same time.
+const nextSuffix = "Next_"
+
+// assign gives a value to a variable of the namespace that before describes, as a cell would. declaration is empty if
+// the variable keeps its type. set stores the value in a variable of that type, which shares no memory with others.
+// After a failure, the variable has its old type and value.
+func (r *run) assign(before *scope, name, declaration string, set func(variable string) error) error {
+	switch {
+	case declaration != "":
+		return r.declareAndSet(before.namespace, name, declaration, set)
+	case before.sharesMemory(name):
+		return r.assignByCell(before, name, set)
+	}
+	return set(name)
+}
+
+// sharesMemory reports whether a variable shares memory with others, so that only a cell can change it.
+func (s *scope) sharesMemory(name string) bool {
+	_, err := namespace.SetJSON(s.items, name, []byte("null"))
+	return errors.Is(err, namespace.ErrNeedsEngine) && !errors.Is(err, namespace.ErrReadsItself)
+}
+
+// declareAndSet is assign for a variable that gets a new type.
+func (r *run) declareAndSet(ns, name, declaration string, set func(variable string) error) error {
+	in := r.conn.Namespace(ns)
+	old, err := in.Show(r.work)
+	if err != nil && !errors.Is(err, tasks.ErrNotFound) {
+		return err
+	}
+	declared, err := r.runTask(ns, declaration, ignoreEvent)
+	if err != nil {
+		return r.explain(err, ns, declaration)
+	}
+	if err = set(name); err != nil {
+		if old == nil {
+			return errors.Join(err, in.Delete(r.wait, name))
+		}
+		if now, _ := in.Show(r.wait); now != nil && now.Version == old.Version+1 {
+			return errors.Join(err, in.Restore(r.wait, old.Version))
+		}
+	}
+	r.showRemoved(ns, declared)
+	return err
+}
+
+// assignByCell is assign for a variable that shares memory. The value passes through a temporary variable, because a
+// new declaration would leave pointers and closures with the old variable.
+func (r *run) assignByCell(before *scope, name string, set func(variable string) error) error {
+	ns, typ := before.namespace, before.source(before.typeOf(name))
+	next := name + nextSuffix + tasks.NewID()
+	if err := r.runDeclaration(ns, fmt.Sprintf("var %s %s", next, typ)); err != nil {
+		return err
+	}
+	err := set(next)
+	if err == nil {
+		move := moveCell(name, next, typ)
+		if _, err = r.runTask(ns, move, ignoreEvent); err != nil {
+			err = r.explain(err, ns, move)
+		}
+	}
+	return errors.Join(err, r.conn.Namespace(ns).Delete(r.wait, next))
+}
+
+// moveCell returns the cell that moves the value of a temporary variable into another one.
+func moveCell(to, from, typ string) string {
+	return fmt.Sprintf("{ var %[2]sZero %[3]s; %[1]s = %[2]s; %[2]s = %[2]sZero }", to, from, typ)
+}

@@ -1,0 +1,156 @@
+package jupyter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"farm/cmd/farm/internal/assist"
+	"farm/cmd/farm/internal/jupyter/protocol"
+	"farm/cmd/farm/internal/view/console"
+	"farm/tasks"
+)
+
+const (
+	// abortDelay is the wait before the reply to a failed cell. The cells that "Run all" has sent with it
+	// arrive meanwhile, and do not run.
+	abortDelay = 100 * time.Millisecond
+	// endTimeout limits each of the calls with which an ending kernel cleans up. Jupyter kills a kernel
+	// five seconds after it has asked it to end.
+	endTimeout = 2 * time.Second
+)
+
+var (
+	errInterrupted = &cellError{kind: "interrupted", message: "the cell was cancelled"}
+	errKernelEnds  = errors.Join(&cellError{kind: "interrupted", message: "the kernel has ended"}, tasks.ErrDetached) // a job continues
+	errAbandoned   = &cellError{kind: "interrupted", message: "the kernel has stopped waiting for the farm, so the cell may still take effect"}
+)
+
+type executeRequest struct {
+	Code         string `json:"code"`
+	Silent       bool   `json:"silent"`
+	StoreHistory *bool  `json:"store_history"` // nil means true, here and in StopOnError
+	StopOnError  *bool  `json:"stop_on_error"`
+	AllowStdin   bool   `json:"allow_stdin"`
+	// Expressions has, by name, the expressions whose values the client wants after the code.
+	Expressions map[string]string `json:"user_expressions"`
+}
+
+// run is the execution of one cell of the notebook.
+type run struct {
+	*notebook
+	conn *tasks.Client
+	out  *output
+	io   *console.Streams // writes to out
+
+	once    *onceMagic // nil unless a magic with --id runs
+	setters sync.Map   // *tasks.Namespace by name, see forEachTogether
+
+	// The first interrupt ends work, which cancels the tasks. The second one ends wait, the waiting for
+	// their outcome.
+	work, wait       context.Context
+	endWork, endWait context.CancelCauseFunc
+}
+
+func (r *run) interrupt() {
+	if r.work.Err() != nil {
+		r.endWait(errAbandoned)
+	}
+	r.endWork(errInterrupted)
+}
+
+func (r *run) namespace() *tasks.Namespace { return r.conn.Namespace(r.name) }
+
+// execute runs a cell, publishes its output, and returns the reply.
+func (k *kernel) execute(ctx context.Context, req *protocol.Request, c executeRequest) object {
+	if req.Received.Before(k.failedAt) {
+		return object{"status": "aborted", "execution_count": k.count}
+	}
+	if !c.Silent && (c.StoreHistory == nil || *c.StoreHistory) {
+		k.count++
+	}
+	publish := req.Publish
+	if c.Silent {
+		publish = func(string, object) {}
+	}
+	// A client that can ask for no input and has no open notebook is a program such as nbconvert.
+	r := &run{notebook: k.notebook, out: newOutput(publish, k.count, k.notebook.temporary && !c.AllowStdin)}
+	r.io = &console.Streams{In: strings.NewReader(""), Out: r.out.writer("stdout"), Err: r.out.writer("stderr")}
+	r.wait, r.endWait = context.WithCancelCause(context.WithoutCancel(ctx))
+	r.work, r.endWork = context.WithCancelCause(r.wait)
+	defer r.endWait(nil)
+	defer context.AfterFunc(ctx, func() {
+		r.endWork(errKernelEnds)
+		time.AfterFunc(endTimeout, func() { r.endWait(errAbandoned) })
+	})()
+	k.running.Store(r)
+	defer k.running.Store(nil)
+
+	publish("execute_input", object{"code": c.Code, "execution_count": k.count})
+	err := k.runSteps(r, c.Code, c.Silent)
+	if err == nil {
+		defer r.out.close()
+		return object{"status": "ok", "execution_count": k.count, "payload": []string{}, "user_expressions": k.evaluateAll(r, c.Expressions)}
+	}
+	r.out.close()
+	reply := errorContent(err)
+	publish("error", reply)
+	if !c.Silent && (c.StopOnError == nil || *c.StopOnError) {
+		select {
+		case <-time.After(abortDelay):
+		case <-ctx.Done(): // an ending kernel runs no further cells
+		}
+		k.failedAt = time.Now()
+	}
+	reply["status"], reply["execution_count"] = "error", k.count
+	return reply
+}
+
+// runSteps runs the parts of a cell in order, until one fails.
+func (k *kernel) runSteps(r *run, code string, silent bool) (err error) {
+	if len(code) > assist.MaxSource {
+		return fmt.Errorf("%w: the cell has %d bytes, the limit is %d", tasks.ErrLimit, len(code), assist.MaxSource)
+	}
+	steps, err := parseCell(code)
+	if err != nil || len(steps) == 0 {
+		return err
+	}
+	if len(steps) == 1 && steps[0].magic.name == "%help" { // works without a farm
+		return steps[0].run(r)
+	}
+	if r.conn, err = k.link.Get(); err != nil {
+		return err
+	}
+	defer func() {
+		if errors.Is(err, tasks.ErrUnavailable) || errors.Is(err, tasks.ErrDenied) {
+			k.link.Close() // the user may log in again before the next cell
+		}
+	}()
+	defer repeat(checkEvery, func() {
+		if _, err := k.link.Get(); err != nil {
+			k.log.Message("%v", err)
+		}
+	})()
+	if err := r.prepare(k.link.LocalFolder()); err != nil {
+		return err
+	}
+	if !silent {
+		if err := r.greet(steps[0]); err != nil {
+			return err
+		}
+	}
+	return r.asOneChange(steps, func() error {
+		for _, s := range steps {
+			if err := context.Cause(r.work); err != nil {
+				return err
+			}
+			if err := s.run(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

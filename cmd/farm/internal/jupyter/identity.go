@@ -1,0 +1,141 @@
+package jupyter
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"farm/cmd/farm/internal/jupyter/catalog"
+	"farm/cmd/farm/internal/jupyter/protocol"
+	"farm/internal/credential"
+	"farm/internal/work/names"
+)
+
+// This file decides which namespace belongs to the kernel's notebook.
+
+// maxStem is the number of characters of a notebook's file name in the name of its namespace.
+const maxStem = 40
+
+// userName tells the users of a JupyterHub apart, who can have the same paths.
+func userName() string { return cmp.Or(os.Getenv("JUPYTERHUB_USER"), os.Getenv("USER")) }
+
+// kernelID identifies a kernel. Jupyter gives a restarted kernel the same key.
+func kernelID(config protocol.Config) string {
+	hash := sha256.Sum256([]byte("namespace " + config.Key))
+	return fmt.Sprintf("%x", hash[:8])
+}
+
+// stemOf returns the file name of a notebook as a part of a namespace's name.
+func stemOf(path string) string {
+	stem := strings.Map(func(r rune) rune {
+		if names.Name.Valid(string(r)) {
+			return r
+		}
+		return '-'
+	}, strings.TrimSuffix(filepath.Base(path), ".ipynb"))
+	return stem[:min(len(stem), maxStem)]
+}
+
+// ownName returns the name of the namespace, without the prefix, unless the catalog has another one.
+func ownName(config protocol.Config) string {
+	if config.Notebook == "" {
+		return "tmp-" + kernelID(config)
+	}
+	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q", userName(), config.Notebook))
+	return fmt.Sprintf("%s-%x", stemOf(config.Notebook), hash[:5])
+}
+
+// identify looks the notebook up in the user's catalog, and marks its namespaces as used.
+func (n *notebook) identify(config protocol.Config) error {
+	dir, err := credential.ConfigFolder()
+	if err != nil {
+		return err
+	}
+	n.catalog = catalog.In(filepath.Join(dir, "notebooks"), userName())
+	if n.temporary {
+		return nil
+	}
+	path := config.Notebook
+	if !filepath.IsAbs(path) { // it begins at the server's folder, and the kernel runs in that of the notebook
+		if path, err = filepath.Abs(filepath.Base(path)); err != nil {
+			return err
+		}
+	}
+	n.entry, err = n.catalog.Open(path, kernelID(config), catalog.Naming{ByPath: ownName(config), Stem: stemOf(path)})
+	if err != nil {
+		return err
+	}
+	n.own = n.prefix + n.entry.Name()
+	if err := n.markUsed(n.own); err != nil {
+		return err
+	}
+	// The user may not have run the cell with %ns yet.
+	return n.markUsed(cmp.Or(n.entry.Memos().Chosen, n.own))
+}
+
+// markUsed keeps batch runs out of a namespace until the kernel ends.
+func (n *notebook) markUsed(name string) error {
+	if n.catalog == nil || n.used[name] != nil {
+		return nil
+	}
+	mark, err := n.catalog.MarkUsed(name)
+	if err == nil {
+		n.used[name] = mark
+	}
+	return err
+}
+
+// follow records a save or a rename of the notebook. It is safe for concurrent use.
+func (n *notebook) follow() error {
+	if n.entry == nil {
+		return nil
+	}
+	return n.entry.Follow()
+}
+
+// localFarm returns the folder of the local farm in which the notebook has run, or "".
+func (n *notebook) localFarm() string {
+	if n.entry == nil {
+		return ""
+	}
+	return n.entry.Memos().Farm
+}
+
+// settle completes the notebook's entry with the facts that need the farm. localFarm is the folder of that farm,
+// or "". A blank notebook leaves a namespace that is older than its file, because that belongs to an earlier notebook.
+func (r *run) settle(localFarm string) error {
+	if r.entry == nil {
+		return nil
+	}
+	memos := r.entry.Memos()
+	if !memos.BlankAt.IsZero() && r.name == r.own {
+		info, err := r.show(r.work)
+		if err != nil {
+			return err
+		}
+		if info.Version > 0 && info.Created.Before(memos.BlankAt) {
+			if err := r.entry.Rename(); err != nil {
+				return err
+			}
+			r.own = r.prefix + r.entry.Name()
+			r.name = r.own
+		}
+		memos.BlankAt = time.Time{}
+	}
+	memos.Farm = cmp.Or(localFarm, memos.Farm)
+	return r.entry.SetMemos(memos)
+}
+
+// recordChosen lets the notebook's later kernels know the namespace of %ns.
+func (n *notebook) recordChosen(name string) error {
+	if n.entry == nil {
+		return nil
+	}
+	memos := n.entry.Memos()
+	memos.Chosen = name
+	return n.entry.SetMemos(memos)
+}

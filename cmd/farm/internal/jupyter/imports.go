@@ -1,0 +1,31 @@
+package jupyter
+
+import (
+	"errors"
+
+	"farm/cmd/farm/internal/assist"
+	"farm/internal/namespace"
+	"farm/tasks"
+)
+
+// keepImports runs the allowed imports of a cell that has failed because of a refused package, so that
+// the other cells of the notebook work. It returns the error of the cell, which is failure or that of a
+// second check.
+func (r *run) keepImports(failure error, code string) error {
+	if e, ok := errors.AsType[*tasks.TaskError](failure); !ok || e.Kind != "not-allowed" {
+		return failure
+	}
+	items, unread := r.items(r.name)
+	refusal, ok := errors.AsType[*namespace.NotAllowedError](namespace.CheckForEngine(items, assist.EngineIn(items, ""), code))
+	if unread != nil || !ok || refusal.OtherImports == "" {
+		return failure
+	}
+	if _, err := r.runTask(r.name, refusal.OtherImports, ignoreEvent); err != nil {
+		return errors.Join(failure, err)
+	}
+	r.out.note("The other packages of this cell are imported. Nothing else of it has run.")
+	if err := assist.CheckIn(r.work, r.conn, r.name, "", code); err != nil {
+		return err
+	}
+	return failure
+}

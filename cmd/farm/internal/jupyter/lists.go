@@ -1,0 +1,131 @@
+package jupyter
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"farm/internal/namespace"
+	"farm/internal/namespace/live"
+	"farm/tasks"
+)
+
+// The lists of %map, %scatter and %gather travel in the encoding of namespaces. The kernel divides and joins them
+// with a copy of the namespace, in which no code runs.
+
+// copies lets one copy of a namespace exist at a time, because each can be large.
+var copies sync.Mutex
+
+// withCopy calls use with a copy of the namespace.
+func (s *scope) withCopy(use func(*live.Loaded) error) error {
+	copies.Lock()
+	defer copies.Unlock()
+	loaded := live.New(live.LoadOptions{})
+	defer loaded.Close()
+	if err := loaded.Restore(s.items); err != nil {
+		return err
+	}
+	return use(loaded)
+}
+
+// split returns n parts of a list, or one for each element if n is 0.
+func (s *scope) split(name string, n int) (parts [][]byte, err error) {
+	err = s.withCopy(func(l *live.Loaded) error {
+		parts, err = l.Split(name, n)
+		return err
+	})
+	return parts, err
+}
+
+// join returns the value of a variable with the elements of all parts.
+func (s *scope) join(listType string, parts [][]byte) (list []byte, err error) {
+	err = s.withCopy(func(l *live.Loaded) error {
+		list, err = l.Join(listType, parts)
+		return err
+	})
+	if errors.Is(err, namespace.ErrBadValue) {
+		err = fmt.Errorf("%w; both namespaces must declare the types of the value in the same way", err)
+	}
+	return list, err
+}
+
+// collect joins a part of each target into a list of the notebook. read returns the part for the target's variable, and
+// the type of its elements.
+func (r *run) collect(targets []string, list, variable string, read func(*scope) (element string, part []byte, err error)) error {
+	if err := r.warnOfMessages(targets); err != nil {
+		return err
+	}
+	elements := make([]string, len(targets))
+	parts := make([][]byte, len(targets))
+	frozen, err := r.conn.View(targets...).Frozen(r.work)
+	if err != nil {
+		return err
+	}
+	sources := map[string]*tasks.Namespace{}
+	for _, n := range frozen {
+		sources[n.Name()] = n
+	}
+	var first *scope
+	err = r.forEach(targets, func(i int) error {
+		from, err := r.scopeIn(sources[targets[i]], "")
+		if err != nil {
+			return err
+		}
+		if i == 0 {
+			first = from
+		}
+		elements[i], parts[i], err = read(from)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if different := slices.Compact(elements); len(different) > 1 {
+		return fmt.Errorf("%s holds the type %s in one namespace, and %s in another", variable, different[0], different[1])
+	}
+	_, declarations, err := r.missingTypes(first, r.name, elements[0], "a cell")
+	if err != nil {
+		return err
+	}
+	if err := r.declareTypes(r.name, declarations); err != nil {
+		return err
+	}
+	return r.storeParts(r.name, list, "[]"+elements[0], parts)
+}
+
+// storeParts sets a variable of a namespace to the elements of the parts.
+func (r *run) storeParts(ns, name, listType string, parts [][]byte) error {
+	before, err := r.scope(ns)
+	if err != nil {
+		return err
+	}
+	list, err := before.join(listType, parts)
+	if err != nil {
+		return err
+	}
+	return r.storeEncoded(before, name, listType, list)
+}
+
+// storeEncoded sets a variable to an encoded value. It declares the variable, unless that has the given type.
+func (r *run) storeEncoded(before *scope, name, typ string, encoded []byte) error {
+	if r.once != nil {
+		return r.storeOnce(before, name, typ, encoded)
+	}
+	declaration := ""
+	if !before.hasType(name, typ) {
+		declaration = fmt.Sprintf("var %s %s", name, typ)
+	}
+	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.setterOf(before.namespace), variable, encoded) })
+}
+
+// hasType reports whether a variable exists with a type.
+func (s *scope) hasType(name, typ string) bool {
+	t := s.typeOf(name)
+	return t != nil && s.source(t) == typ
+}
+
+// setList stores an encoded list. See namespace.Given for this use of SetJSON.
+func (r *run) setList(in *tasks.Namespace, name string, list []byte) error {
+	return in.SetJSON(r.wait, name, list)
+}

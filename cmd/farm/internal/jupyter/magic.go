@@ -1,0 +1,208 @@
+package jupyter
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode"
+
+	"farm/cmd/farm/internal/assist"
+	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
+)
+
+const (
+	// maxSteps is the greatest number of magics and pieces of Go code in one cell.
+	maxSteps = 100
+	// maxScanned is the number of bytes that splitCell reads to decide which lines are magics.
+	maxScanned = 16 << 20
+)
+
+// magic is a command of the kernel. One whose name begins with %% takes the rest of its cell as code.
+type magic struct {
+	name, usage, does string
+	least, most       int // number of arguments; a negative most allows any number
+	flags             func(*flag.FlagSet, *magicOptions)
+	run               func(*run, step) error
+	changesHistory    bool // the namespace's versions after it do not continue the earlier ones
+}
+
+// magics returns the magics in the order of %help.
+func magics() []magic {
+	return []magic{
+		{name: "%load", usage: "[flags] NAME FILE...", does: "read data files into a variable, with the flags of \"farm set --in\"; without a declared type, infer and print one", least: 2, most: -1, flags: loadFlags, run: (*run).load},
+		{name: "%save", usage: "[flags] NAME... FILE", does: "write a variable to a data file, such as .csv, .xlsx, .parquet, .npy or .json; with --lossy also if the file would lack some of its data. With --from TARGETS, write variables of these namespaces like \"farm get --out\". Further flags are --raw-csv, --row-per-key and --pages", least: 2, most: -1, flags: saveFlags, run: (*run).save},
+		{name: "%plot", usage: "[flags] KIND [X] Y...", does: "draw a chart of lists, maps or fields, such as rows.Price. KIND is line, scatter, bar or hist; the flags are --title and --bins", least: 2, most: -1, flags: plotFlags, run: (*run).plot},
+		{name: "%map", usage: "[flags] RESULT = FUNC [LIST]", does: "call a function for each element of a list, on all workers. With --from JOB or --from-all JOB in place of LIST, call it with the results of these jobs, as \"farm map\" does; with --after JOB, wait for that job", least: 3, most: 4, flags: mapFlags, run: (*run).mapList},
+		{name: "%partial", usage: "VALUES, POSITIONS = RESULT", does: "read the results that a failed or unfinished %map has for RESULT, and their positions in its list", least: 4, most: 4, run: (*run).partial},
+		{name: "%%px", usage: "[flags] [TARGETS]", does: "run the rest of the cell in many namespaces. TARGETS is their number or a selection such as c{0..3}, and stays for later cells (at first: " + defaultTargets + "). The flags --messages=false, --rounds, --store-every, --retries, --cpus, --memory, --id and --resume are as for \"farm exec\". With --detach, the cell ends as soon as its loop has begun", most: 1, flags: pxFlags, run: (*run).parallel},
+		{name: "%scatter", usage: "[--id ID] LIST [TARGETS]", does: "give each of these namespaces a part of a list; with an ID only once", least: 1, most: 2, flags: onceFlags, run: (*run).scatter},
+		{name: "%gather", usage: "[flags] LIST [TARGETS]", does: "join their lists or single values into a variable of the notebook. With --out FILE, write them to a file like \"farm gather --out\", which also takes --raw-csv and --pages", least: 1, most: 2, flags: gatherFlags, run: (*run).gather},
+		{name: "%push", usage: "[--id ID] NAME [TARGETS]", does: "give each of these namespaces a copy of a variable; with an ID only once", least: 1, most: 2, flags: onceFlags, run: (*run).push},
+		{name: "%pull", usage: "LIST = NAME [TARGETS]", does: "collect a variable from each of them into a list of the notebook", least: 3, most: 4, run: (*run).pull},
+		{name: "%who", does: "list the declarations and variables", run: (*run).who},
+		{name: "%remove", usage: "NAME...", does: "remove variables, declarations or imports that nothing else uses", least: 1, most: -1, run: (*run).remove},
+		{name: "%undo", usage: "[STEP [TARGETS]]", does: "take back the last cell that changed the namespace; again: go further back. With the ID of a step, take back that %%px", most: 2, run: (*run).undo, changesHistory: true},
+		{name: "%reset", does: "empty the namespace for good, and the numbered ones of %%px", run: (*run).reset, changesHistory: true},
+		{name: "%ns", usage: "[NAME]", does: "show the notebook's namespace, or run the following cells in another one", most: 1, run: (*run).selectNamespace, changesHistory: true},
+		{name: "%timeout", usage: "TIME", does: "let each later cell run for this time, such as 2h, until the kernel restarts (at first: 10m)", least: 1, most: 1, run: (*run).setTimeout},
+		{name: "%help", does: "show this list", run: (*run).help},
+	}
+}
+
+func (m magic) synopsis() string { return strings.TrimSpace(m.name + " " + m.usage) }
+
+func (m magic) help() string { return m.synopsis() + "\n    " + m.does + "\n" }
+
+func findMagic(name string) (magic, bool) {
+	all := magics()
+	if i := slices.IndexFunc(all, func(m magic) bool { return m.name == name }); i >= 0 {
+		return all[i], true
+	}
+	return magic{}, false
+}
+
+// help runs %help.
+func (r *run) help(step) error {
+	fmt.Fprint(r.io.Out, "A cell has Go code, and shows the value of its last expression. These magics can stand on lines between the code:\n\n")
+	for _, m := range magics() {
+		fmt.Fprint(r.io.Out, m.help())
+	}
+	return nil
+}
+
+// step is a part of a cell: a magic, or the Go code between magics.
+type step struct {
+	magic   magic // zero for Go code
+	args    []string
+	options magicOptions
+	code    string // begins with empty lines, so that positions in it are positions in the cell
+}
+
+func (s step) run(r *run) error {
+	if s.magic.name == "" {
+		return r.runCode(s)
+	}
+	return s.magic.run(r, s)
+}
+
+// piece is the text of a step. A cell magic has both parts.
+type piece struct{ magicLine, code string }
+
+// splitCell splits a cell at its magics. A line that begins with % is one, unless it continues the code
+// before it, as in a raw string.
+func splitCell(cell string) ([]piece, error) {
+	var pieces []piece
+	start, startLine := 0, 0 // beginning of the current code
+	codeUpTo := func(end int) string { return strings.Repeat("\n", startLine) + cell[start:end] }
+	addCode := func(end int) {
+		if strings.TrimSpace(cell[start:end]) != "" {
+			pieces = append(pieces, piece{code: codeUpTo(end)})
+		}
+	}
+	at, number, scanned := 0, 0, 0
+	for line := range strings.Lines(cell) {
+		begin := at
+		at, number = at+len(line), number+1
+		line = strings.TrimSpace(line)
+		if !strings.HasPrefix(line, "%") {
+			continue
+		}
+		scanned += begin - start
+		if scanned > maxScanned {
+			return nil, usage.Errorf("the cell has too many lines that begin with %% inside its code; split the cell, or load the text from a file")
+		}
+		if assist.FindMissing(cell[start:begin]) != assist.Nothing {
+			continue
+		}
+		addCode(begin)
+		start, startLine = at, number
+		if strings.HasPrefix(line, "%%") {
+			return append(pieces, piece{line, codeUpTo(len(cell))}), nil
+		}
+		pieces = append(pieces, piece{magicLine: line})
+		if len(pieces) > maxSteps {
+			return nil, usage.Errorf("the cell has more than %d magics and pieces of code", maxSteps)
+		}
+	}
+	addCode(len(cell))
+	return pieces, nil
+}
+
+// parseCell returns the steps of a cell. A mistake in any magic is an error before a step has run.
+func parseCell(cell string) ([]step, error) {
+	pieces, err := splitCell(cell)
+	if err != nil {
+		return nil, err
+	}
+	steps := make([]step, len(pieces))
+	for i, p := range pieces {
+		if p.magicLine != "" {
+			if steps[i], err = parseMagic(p.magicLine); err != nil {
+				return nil, err
+			}
+		}
+		steps[i].code = p.code
+	}
+	return steps, nil
+}
+
+func parseMagic(line string) (s step, err error) {
+	words, err := splitWords(line)
+	if err != nil {
+		return s, err
+	}
+	m, ok := findMagic(words[0])
+	if !ok {
+		return s, usage.Errorf("there is no magic %s; %%help lists them", console.QuoteStart(words[0]))
+	}
+	s = step{magic: m, args: words[1:]}
+	if m.flags != nil {
+		parser := flag.NewFlagSet(m.name, flag.ContinueOnError)
+		parser.SetOutput(io.Discard)
+		m.flags(parser, &s.options)
+		if err := parser.Parse(s.args); err != nil {
+			return s, s.usageError(err.Error())
+		}
+		s.args = parser.Args()
+	}
+	if i := slices.IndexFunc(s.args, func(arg string) bool { return strings.HasPrefix(arg, "-") }); i >= 0 {
+		return s, s.usageError(console.QuoteStart(s.args[i]) + " cannot stand here")
+	}
+	if len(s.args) < m.least || m.most >= 0 && len(s.args) > m.most {
+		return s, s.usageError("the number of arguments is wrong")
+	}
+	return s, nil
+}
+
+func (s step) usageError(problem string) error {
+	return usage.Errorf("%s; usage: %s", problem, s.magic.synopsis())
+}
+
+// splitWords splits a line at spaces outside single and double quotes, and removes the quotes.
+func splitWords(line string) ([]string, error) {
+	var words []string
+	var word strings.Builder
+	var quote rune
+	inWord := false
+	for _, c := range line + " " {
+		switch {
+		case quote != 0 && c == quote:
+			quote = 0
+		case quote == 0 && (c == '"' || c == '\''):
+			quote, inWord = c, true
+		case quote != 0 || !unicode.IsSpace(c):
+			word.WriteRune(c)
+			inWord = true
+		case inWord:
+			words, inWord = append(words, word.String()), false
+			word.Reset()
+		}
+	}
+	if quote != 0 {
+		return nil, usage.Errorf("the closing %c is missing in %s", quote, console.QuoteStart(line))
+	}
+	return words, nil
+}

@@ -1,0 +1,328 @@
+package jupyter
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"go/token"
+	"go/types"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/engine/cell"
+	"farm/internal/namespace"
+	"farm/internal/work/awaited"
+	"farm/internal/work/engines"
+	"farm/internal/work/wording"
+	"farm/tasks"
+)
+
+// %map is a job that needs no kernel once it has its inputs:
+//
+//   - Its calls run with a copy of the notebook's namespace, so no later cell changes what they compute.
+//   - Its fold collects the results in a second namespace. With the last one, it submits the tasks that set the
+//     notebook's variable (mapprogram.go).
+//   - The memos name the job until a kernel has seen its success (mapmemo.go). Its ID contains a hash of all that
+//     it computes (mapdigest.go), so a cell with the same hash continues it. Any other %map for the variable ends it.
+
+const (
+	// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of the farm.
+	tasksPerSlot = 8
+)
+
+// errMapNeedsVM is the refusal of a namespace that the program of the job cannot import.
+var errMapNeedsVM = errors.New("%map needs the engine vm, but this namespace uses yaegi: " +
+	"use %scatter, %%px and %gather, or continue in a new namespace with %ns NAME")
+
+// mapNeedsVM returns errMapNeedsVM. It adds a step to the advice if a new namespace would use yaegi too.
+func mapNeedsVM() error {
+	if engines.Configured() == "" {
+		return errMapNeedsVM
+	}
+	return fmt.Errorf("%w, in a kernel without %s", errMapNeedsVM, engines.Variable)
+}
+
+// mapping describes one %map.
+type mapping struct {
+	notebook               string // namespace
+	result, function, list string // list is empty if earlier jobs give the arguments
+	earlier                earlierJobs
+	total                  int    // number of the calls
+	scope                  *scope // of a copy of the namespace
+	element                types.Type
+	signature              *types.Signature
+	inputs                 [][]byte // parts with one element each
+	digest                 string
+}
+
+// listType returns the type of the variable for the results.
+func (m *mapping) listType() string { return "[]" + m.scope.source(m.signature.Results().At(0).Type()) }
+
+// declaration returns the cell that must declare that variable in a scope, or "".
+func (m *mapping) declaration(in *scope) string {
+	if t := in.typeOf(m.result); t != nil && in.source(t) == m.listType() {
+		return ""
+	}
+	return fmt.Sprintf("var %s %s", m.result, m.listType())
+}
+
+// mapList runs %map.
+func (r *run) mapList(s step) error {
+	m := &mapping{notebook: r.name, result: s.args[0], function: s.args[2], list: strings.Join(s.args[3:], ""), earlier: s.options.earlier}
+	switch {
+	case s.args[1] != "=" || !token.IsIdentifier(m.result):
+		return s.usageError("the name of the result and = must come first")
+	case (m.list == "") != m.earlier.givesArguments():
+		return s.usageError("the function needs either a list, or --from or --from-all")
+	}
+	if err := r.checkMap(m, r.name); err != nil {
+		return err
+	}
+	memo, continued, err := r.chooseJob(m)
+	if err != nil {
+		return err
+	}
+	if engine, _ := namespace.EngineOf(m.scope.items); engine == namespace.EngineYaegi && m.total > 0 {
+		return errors.Join(mapNeedsVM(), r.forgetMap(m.result, ""))
+	}
+	if m.total == 0 {
+		r.out.progressBar().finish(0)
+		err = r.storeParts(r.name, m.result, m.listType(), nil)
+	} else if err = r.runJob(m, memo, continued); err == nil {
+		err = r.awaitStore(m, memo, continued)
+	}
+	if err != nil {
+		return cmp.Or(context.Cause(r.work), err)
+	}
+	return r.forgetMap(m.result, "")
+}
+
+// checkMap sets the scope and the types of a map from a namespace.
+func (r *run) checkMap(m *mapping, namespace string) (err error) {
+	if m.scope, err = r.scope(namespace); err != nil {
+		return err
+	}
+	if m.list == "" {
+		m.signature, err = m.scope.stageFunction(m.function)
+	} else if m.element, err = m.scope.element(m.list); err == nil {
+		m.signature, err = m.scope.mappable(m.function, m.element)
+	}
+	if err != nil {
+		return err
+	}
+	if declaration := m.declaration(m.scope); declaration != "" { // a mistake in it must not show after hours
+		_, err = r.scopeAfter(namespace, cell.Replacing(declaration))
+		return r.explain(err, namespace, declaration)
+	}
+	return nil
+}
+
+// explainCall describes the failure of a call, without the frame of the job's own program. The stack of a
+// panic is at the end of its message.
+func (r *run) explainCall(failure *tasks.TaskError) *cellError {
+	e := *failure
+	if e.Kind == "compile" {
+		return describe(errors.New(e.Message))
+	}
+	if value, stack, ok := wording.SplitPanic(e.Message); ok {
+		e.Kind, e.Message, e.Stack = "panic", value, stack
+	}
+	e.Stack = slices.DeleteFunc(slices.Clone(e.Stack), func(frame string) bool { return strings.HasPrefix(frame, mapCall+":") })
+	return describe(r.explain(&e, r.name, ""))
+}
+
+// functionType returns the type of the function with a name.
+func (s *scope) functionType(function string) (types.Type, error) {
+	if err := checkName(function); err != nil {
+		return nil, err
+	}
+	t := s.typeOf(function)
+	if t == nil {
+		return nil, fmt.Errorf("%w: there is no function %s", tasks.ErrNotFound, function)
+	}
+	return t, nil
+}
+
+// mappable returns the signature of a function that takes one element, and returns a value and perhaps
+// an error.
+func (s *scope) mappable(function string, element types.Type) (*types.Signature, error) {
+	t, err := s.functionType(function)
+	if err != nil {
+		return nil, err
+	}
+	sig, ok := t.Underlying().(*types.Signature)
+	takesElement := ok && sig.Params().Len() == 1 && types.AssignableTo(element, sig.Params().At(0).Type())
+	if !takesElement || !hasOneResult(sig) {
+		return nil, fmt.Errorf("%s has the type %s, but %%map needs func(%s) T or func(%[3]s) (T, error)", function, s.source(t), s.source(element))
+	}
+	return sig, nil
+}
+
+// runJob starts or continues the job, and shows its progress until it has all results. The first failure or an
+// interrupt cancels the job.
+func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
+	bar, total := r.out.progressBar(), int64(m.total)
+	defer func() {
+		if err == nil {
+			bar.finish(total)
+			return
+		}
+		bar.remove()
+		_, failed := errors.AsType[*tasks.InputError](err)
+		if failed || errors.Is(context.Cause(r.work), errInterrupted) {
+			_, _ = r.conn.JobHandle(memo.Job).Cancel(r.wait) // the cell has an error already
+		}
+		err = r.explainJob(m, memo, err)
+	}()
+	defer r.showProgress(bar, memo.Job, total)()
+	submitErr := r.submitJob(m, memo, continued)
+	if submitErr != nil {
+		if job, err := r.conn.JobHandle(memo.Job).Get(r.work); err != nil || job.Failed == job.Cancelled {
+			return submitErr
+		}
+	}
+	for _, err := range r.conn.JobHandle(memo.Job).Results(r.work) {
+		if err != nil {
+			return err
+		}
+	}
+	if submitErr != nil {
+		return submitErr
+	}
+	_, err = r.conn.JobHandle(memo.Job).Wait(r.work)
+	return err
+}
+
+// submitJob hands all inputs to the farm. In a continued job, the inputs that have failed run again.
+func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
+	status, err := r.conn.PeekStatus(r.work, false)
+	if err != nil {
+		return err
+	}
+	slots := 0
+	for _, w := range status.Workers {
+		if len(w.Handlers) == 0 {
+			slots += w.Slots
+		}
+	}
+	// Each task decodes the variables that the function uses, so it gets many inputs from the beginning.
+	batch := min(max(m.total/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
+	spec := tasks.Map{ID: memo.Job, Call: mapCall, Chunk: batch, Timeout: r.timeout, StopAfter: 1, After: m.earlier.after}
+	if engines.Configured() != "" {
+		spec.Engine = namespace.EngineVM // the program imports the copy of the namespace
+	}
+	submit := r.submitList
+	if m.list == "" {
+		submit = r.submitStage
+	}
+	job, err := submit(m, memo, spec)
+	if err == nil && continued && (job.Failed+job.FoldFailed > 0 || job.IsStage()) { // a stage can still wait for a failed input
+		_, err = r.conn.JobHandle(memo.Job).Retry(r.work)
+	}
+	return err
+}
+
+// submitList is the end of submitJob for a function that gets the elements of a list.
+func (r *run) submitList(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, error) {
+	spec.Source, spec.FoldNamespace, spec.FoldCall, spec.FoldAnyOrder = m.program(memo), memo.results(), mapFold, true
+	inputs := make([]mapElement, len(m.inputs))
+	for i, part := range m.inputs {
+		inputs[i] = mapElement{i, part}
+	}
+	return r.conn.Map(spec, tasks.Values(inputs)).Submit(awaited.Context(r.work))
+}
+
+// showProgress shows the progress of a job until stop is called.
+func (r *run) showProgress(bar *progressBar, id string, total int64) (stop func()) {
+	ctx, cancel := context.WithCancel(r.work)
+	began, before := time.Now(), int64(-1)
+	stopTimer := repeat(flushEvery, func() {
+		job, err := r.conn.JobHandle(id).Get(ctx)
+		if err != nil { // the job may not exist yet
+			return
+		}
+		done, left := int64(job.Done), ""
+		if before < 0 {
+			before = done
+		}
+		if done > before {
+			left = console.TimeLeft(total-done, float64(done-before)/time.Since(began).Seconds())
+		}
+		bar.set(done, total, left)
+	})
+	return func() {
+		cancel()
+		stopTimer()
+	}
+}
+
+// explainJob names the element of a failed call, and tells the user about the results that the job has.
+func (r *run) explainJob(m *mapping, memo mapMemo, err error) error {
+	if job, _ := r.conn.JobHandle(memo.Job).Get(r.wait); job != nil && job.Done > 0 {
+		r.out.note("Job %s has some results. The same cell continues it, and \"%%partial values, positions = %s\" reads them.", memo.Job, m.result)
+	}
+	failed, ok := errors.AsType[*tasks.InputError](err)
+	if !ok || r.work.Err() != nil {
+		return err
+	}
+	if errors.Is(failed, tasks.ErrSkipped) {
+		return r.explainSkipped(memo.Job, failed)
+	}
+	where, e := fmt.Sprintf("%s(%s[%d]) failed", m.function, m.list, failed.Position), r.explainCall(failed.Err)
+	if m.list == "" {
+		where = fmt.Sprintf("%s failed for input %d, %.100s", m.function, failed.Position, failed.Input)
+	}
+	return &cellError{kind: e.kind, message: where + ": " + e.message, text: where + ":\n" + e.text}
+}
+
+// awaitStore returns when the variable has the results of a finished job. An interrupt does not stop it.
+func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
+	job, err := r.conn.JobHandle(memo.Job).Get(r.wait)
+	switch {
+	case err != nil:
+		return err
+	case job.State == "cancelled":
+		return fmt.Errorf("job %s: %w; the same cell continues it", job.ID, tasks.ErrCancelled)
+	case job.Disturbed != "":
+		return job.FoldError()
+	case job.State != "succeeded":
+		_, err = r.conn.Wait(r.wait, job.FirstError)
+		return fmt.Errorf("job %s could not collect its results: %w", job.ID, err)
+	case memo.LacksFold:
+		return r.storeResults(m, memo)
+	}
+	stored, err := r.conn.Wait(r.wait, memo.storeID())
+	if memo.Declaration != "" {
+		if declared, _ := r.conn.Wait(r.wait, memo.declareID()); declared != nil { // the task that stores has the same error
+			r.showRemoved(r.name, declared)
+		}
+	}
+	if stored == nil || continued { // other cells can have changed the variable since
+		err = r.storeAgain(m, memo)
+	}
+	if err != nil {
+		return fmt.Errorf("job %s could not set %s: %w", job.ID, m.result, err)
+	}
+	if copied, err := r.conn.Namespace(memo.Copy).Show(r.wait); err == nil && copied.Version != memo.Version {
+		r.io.Message("%s has changed variables, but only in the job's copy of the namespace", m.function)
+	}
+	return nil
+}
+
+// storeAgain does what the tasks of the fold have done, for the present state of the notebook.
+func (r *run) storeAgain(m *mapping, memo mapMemo) error {
+	now, err := r.scope(r.name)
+	if err != nil {
+		return err
+	}
+	if declaration := m.declaration(now); declaration != "" {
+		if err := r.runDeclaration(r.name, declaration); err != nil {
+			return err
+		}
+	}
+	_, err = r.conn.Run(r.wait, tasks.Task{Namespace: memo.results(), Source: m.storeCell()})
+	return err
+}

@@ -1,0 +1,204 @@
+package jupyter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"farm/cmd/farm/internal/jupyter/catalog"
+	"farm/cmd/farm/internal/jupyter/protocol"
+	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/base/text/present"
+	"farm/internal/work/names"
+	"farm/internal/work/taskopts"
+	"farm/tasks"
+)
+
+// notebook is the kernel's knowledge of its notebook and of that notebook's namespace.
+type notebook struct {
+	prefix    string // begins the name of own
+	own       string // the namespace that belongs to the notebook
+	temporary bool   // the kernel has no notebook file, so it removes that namespace at its end
+	memo      string // path of the file that keeps the choice of %ns for a restarted kernel
+
+	catalog *catalog.Catalog         // nil if the user has no folder for it
+	entry   *catalog.Notebook        // nil if the kernel has no notebook file, or the catalog does not work
+	trouble error                    // the reason why it does not work, until the user knows that
+	used    map[string]*catalog.Mark // the namespaces that the kernel keeps batch runs out of
+	copies  map[string]string        // the temporary copies that a batch run has of such namespaces
+
+	name    string        // the namespace in which cells run
+	greeted bool          // the user knows whether that has content
+	timeout time.Duration // set by %timeout
+}
+
+func openNotebook(config protocol.Config, connectionFile, prefix string) *notebook {
+	n := &notebook{prefix: prefix, own: prefix + ownName(config), temporary: config.Notebook == "", memo: connectionFile + ".namespace",
+		used: map[string]*catalog.Mark{}, copies: map[string]string{}}
+	n.trouble = n.identify(config)
+	n.name = n.own
+	if chosen, err := os.ReadFile(n.memo); err == nil && names.Name.Valid(string(chosen)) {
+		n.name = string(chosen)
+	}
+	return n
+}
+
+// close ends the use of the notebook. Without a restart, it removes the things that only a restarted kernel would need.
+func (n *notebook) close(farm Link, restart bool) error {
+	for _, mark := range n.used {
+		defer mark.Release()
+	}
+	if !restart {
+		os.Remove(n.memo)
+	}
+	if n.entry != nil {
+		return n.entry.Close(restart)
+	}
+	if restart || !n.temporary {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
+	defer cancel()
+	conn := farm.GetRunning(ctx)
+	if conn == nil {
+		return nil
+	}
+	err := dropWithEngines(ctx, conn, n.own)
+	for _, copied := range n.copies {
+		err = errors.Join(err, dropWithEngines(ctx, conn, copied))
+	}
+	return err
+}
+
+// prepare makes sure that the steps of a cell run in the right namespace. localFarm is the folder of the farm, or "".
+func (r *run) prepare(localFarm string) error {
+	if r.trouble != nil && !r.temporary {
+		r.io.Message("the kernel knows this notebook only by its path, so a rename or a batch run can take its values: %v", r.trouble)
+		r.trouble = nil
+	}
+	if err := r.follow(); err != nil {
+		r.io.Message("the notebook may lose its values if you rename it: %v", err)
+	}
+	if err := r.settle(localFarm); err != nil {
+		return err
+	}
+	return r.claim()
+}
+
+// dropWithEngines removes a namespace, its memos, and the namespaces that %%px and %map have created for it.
+func dropWithEngines(ctx context.Context, conn *tasks.Client, name string) error {
+	if err := endMaps(ctx, conn, name, name+mapMark, ""); err != nil {
+		return err
+	}
+	all, err := enginesOf(ctx, conn, name)
+	if err != nil {
+		return err
+	}
+	all = append(all, name, name+memosMark)
+	return conn.View(all...).Each(ctx, func(ctx context.Context, ns *tasks.Namespace) error { return ns.DropWithTimers(ctx) })
+}
+
+// show returns the description of the namespace. A namespace that does not exist is empty.
+func (r *run) show(ctx context.Context) (*tasks.NamespaceInfo, error) {
+	info, err := r.namespace().Show(ctx)
+	if errors.Is(err, tasks.ErrNotFound) {
+		return &tasks.NamespaceInfo{Name: r.name}, nil
+	}
+	return info, err
+}
+
+func contentText(info *tasks.NamespaceInfo) string {
+	count := func(n int, word string) string { return fmt.Sprint(n, " ", present.Noun(n, word)) }
+	text := count(len(info.Variables), "variable") + " and " + count(len(info.Declarations), "declaration")
+	if info.Queue > 0 {
+		text += ", and cells wait for its " + count(info.Queue, "unfinished task")
+	}
+	return text
+}
+
+// greet tells the user before the kernel's first step if the namespace has content, unless that step
+// discards or leaves the namespace.
+func (r *run) greet(first step) error {
+	if !r.greeted && first.magic.name != "%reset" && first.magic.name != "%ns" {
+		info, err := r.show(r.work)
+		if err != nil {
+			return err
+		}
+		if len(info.Variables)+len(info.Declarations)+info.Queue > 0 {
+			r.out.note("Back in the namespace %s, which has %s. %%reset empties it.", r.name, contentText(info))
+		}
+		if err := r.describeMaps(); err != nil {
+			return err
+		}
+	}
+	r.greeted = true
+	return nil
+}
+
+// selectNamespace runs %ns.
+func (r *run) selectNamespace(s step) error {
+	if len(s.args) == 0 {
+		info, err := r.show(r.work)
+		if err == nil {
+			r.out.note("The namespace %s has %s.", r.name, contentText(info))
+		}
+		return err
+	}
+	if err := names.Name.Check("namespace", s.args[0]); err != nil {
+		return usage.Errorf("%v", err)
+	}
+	if !names.Name.Valid(s.args[0] + memosMark) {
+		return usage.Errorf("the name is too long for a notebook, which adds endings such as %s to it", memosMark)
+	}
+	if err := r.recordChosen(s.args[0]); err != nil {
+		return fmt.Errorf("the kernel cannot record the namespace: %w", err)
+	}
+	if err := os.WriteFile(r.memo, []byte(s.args[0]), 0o600); err != nil {
+		return fmt.Errorf("the kernel cannot record the namespace for its restart: %w", err)
+	}
+	r.name = s.args[0]
+	r.out.note("Cells now run in the namespace %s.", r.name)
+	if err := r.describeMaps(); err != nil {
+		return err
+	}
+	return r.claim()
+}
+
+// reset runs %reset.
+func (r *run) reset(step) error {
+	return dropWithEngines(r.wait, r.conn, r.name)
+}
+
+// who runs %who.
+func (r *run) who(step) error {
+	info, err := r.show(r.work)
+	if err != nil {
+		return err
+	}
+	for _, d := range info.Declarations {
+		first, _, more := strings.Cut(view.DeclarationText(d), "\n")
+		if more {
+			first += " …"
+		}
+		fmt.Fprintln(r.io.Out, console.Visible(first))
+	}
+	for _, v := range info.Variables {
+		fmt.Fprintln(r.io.Out, "var", v.Name, console.Visible(v.Type))
+	}
+	return nil
+}
+
+// setTimeout runs %timeout.
+func (r *run) setTimeout(s step) error {
+	d, err := taskopts.ParseDuration(s.args[0])
+	if err != nil || d <= 0 {
+		return usage.Errorf("%%timeout needs a duration above 0, such as 90s or 2h, not %s", console.QuoteStart(s.args[0]))
+	}
+	r.timeout = d
+	return nil
+}

@@ -1,0 +1,78 @@
+package jupyter
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/view/console"
+	"farm/internal/engine/cell"
+	"farm/internal/namespace"
+	"farm/tasks"
+)
+
+// remove runs %remove. It removes the users among the names before the names that they use.
+func (r *run) remove(s step) error {
+	names := slices.Compact(slices.Sorted(slices.Values(s.args)))
+	for len(names) > 0 {
+		items, err := r.items(r.name)
+		if err != nil {
+			return err
+		}
+		i, shares, err := nextToRemove(items, names)
+		if err != nil {
+			return err
+		}
+		if shares {
+			err = r.removeSharing(names[i])
+		} else {
+			err = r.namespace().Delete(r.wait, names[i])
+		}
+		if err != nil {
+			return err
+		}
+		names = slices.Delete(names, i, i+1)
+	}
+	return nil
+}
+
+// nextToRemove returns the index of a name that nothing uses, and whether that is a variable which
+// shares memory with others. It returns an error if any of the names cannot be removed.
+func nextToRemove(items namespace.Items, names []string) (next int, shares bool, _ error) {
+	next = -1
+	for i, name := range names {
+		_, err := namespace.Delete(items, name)
+		inUse, used := errors.AsType[*namespace.InUseError](err)
+		switch {
+		case used:
+			if slices.ContainsFunc(inUse.By, func(user string) bool { return !removedWith(names, user) }) {
+				return 0, false, fmt.Errorf("%w; add these names to %%remove, or declare them without %s", err, name)
+			}
+		case errors.Is(err, namespace.ErrNoVariable):
+			return 0, false, fmt.Errorf("%w: the namespace has no %s; %%who lists its names", tasks.ErrNotFound, console.QuoteStart(name))
+		case err != nil && !errors.Is(err, namespace.ErrNeedsEngine):
+			return 0, false, err
+		case next < 0 || strings.Contains(name, "."): // a method would vanish with its type
+			next, shares = i, err != nil
+		}
+	}
+	if next < 0 {
+		return 0, false, fmt.Errorf("%s use each other; declare one of them without the others first", strings.Join(names, ", "))
+	}
+	return next, shares, nil
+}
+
+// removedWith reports whether the removal of names includes a declaration or variable.
+func removedWith(names []string, key string) bool {
+	typ, _, _ := strings.Cut(key, ".")
+	return slices.Contains(names, key) || slices.ContainsFunc(strings.Split(typ, ","), func(n string) bool { return slices.Contains(names, n) })
+}
+
+// removeSharing removes a variable that shares memory with others, which only a cell can do.
+func (r *run) removeSharing(name string) error {
+	if _, err := r.runTask(r.name, cell.Replacing("", name), ignoreEvent); err != nil {
+		return r.explain(err, r.name, "")
+	}
+	return nil
+}

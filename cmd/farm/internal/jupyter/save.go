@@ -1,0 +1,191 @@
+package jupyter
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/types"
+	"io"
+	"slices"
+	"strings"
+
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/namespace"
+	"farm/internal/tables/records"
+	"farm/internal/tables/tablefile"
+	"farm/internal/value"
+)
+
+// rowPerKeyAdvice continues a message about the table of a map.
+const rowPerKeyAdvice = "%save --row-per-key writes a row for each key, as the notebook shows the map"
+
+// save runs %save.
+func (r *run) save(s step) error {
+	name, path := s.args[0], s.args[len(s.args)-1]
+	if err := checkName(name); err != nil {
+		return err
+	}
+	content, err := records.VariableOutputOf(path)
+	switch {
+	case err != nil:
+		return usage.Errorf("%s: %v", path, err)
+	case s.options.from != "", content.Format == records.NPY:
+		return r.saveLikeGet(s, path)
+	case len(s.args) > 2:
+		return s.usageError("several variables need --from")
+	}
+	declared, err := r.scope(r.name)
+	if err != nil {
+		return err
+	}
+	typ := declared.typeOf(name)
+	if typ == nil {
+		return fmt.Errorf("%w: %s", namespace.ErrNoVariable, name)
+	}
+	isTableOfMap, rowPerKey := content.IsTable() && mapOf(typ) != nil, s.options.rowPerKey
+	if rowPerKey && !isTableOfMap {
+		return usage.Errorf("--row-per-key needs a map and the name of a table, such as %s.csv", name)
+	}
+	exported, err := r.export(declared, name, value.ExportOptions{Table: content.IsTable(), RowPerKey: rowPerKey})
+	if err != nil {
+		return err
+	}
+	if lacking := value.DataLosses(exported.Losses); len(lacking) > 0 && !s.options.lossy {
+		return fmt.Errorf("%s is not written, because it would lose data of %s. To write it anyway, use %%save --lossy. Then:\n%s",
+			path, name, strings.Join(lacking, "\n"))
+	}
+	zeros := records.NewZeros(content.Format)
+	rows, schema := fileRows(exported, typ, content, rowPerKey, zeros)
+	notes, err := writeRows(path, content, rows, schema, s.options.rawCSV)
+	isOneRow := isTableOfMap && !rowPerKey && schema != nil && schema.Kind == records.Map
+	switch {
+	case isOneRow && errors.Is(err, records.ErrLimit):
+		return fmt.Errorf("write %s: %w; %s", path, err, rowPerKeyAdvice)
+	case err != nil:
+		return fmt.Errorf("write %s: %w", path, err)
+	case isOneRow:
+		notes = append(notes, "the table has one row, with a column for each key; "+rowPerKeyAdvice)
+	}
+	losses := slices.DeleteFunc(exported.Losses, func(l value.Loss) bool {
+		return l.Kind == value.LostDuration && content.IsTable() && content.Format != records.Parquet && schema.HasDurations(l.Place)
+	})
+	for _, note := range append(notes, lossNotes(losses, zeros)...) {
+		r.out.note("%s: %s", path, note)
+	}
+	return nil
+}
+
+// mapOf returns the map that a type is or points to. It returns nil for other types, and if a method writes the JSON.
+func mapOf(t types.Type) *types.Map {
+	if pointer, ok := t.Underlying().(*types.Pointer); ok {
+		t = pointer.Elem()
+	}
+	m, _ := t.Underlying().(*types.Map)
+	if m == nil || records.WritesItself(t) {
+		return nil
+	}
+	return m
+}
+
+// fileRows returns the records of a file for a value of a type, and their schema.
+func fileRows(v value.Exported, t types.Type, content records.Output, rowPerKey bool, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+	described, schema := describeSaved(t, v)
+	whole := described.NameColumns(v.JSON)
+	switch {
+	case rowPerKey && (whole[0] == '[' || schema.Kind != records.Map):
+		return pairRows(v, records.Pairs(whole), mapOf(t), zeros)
+	case rowPerKey:
+		return records.MapRows(zeros.FillEntries(whole, schema), schema)
+	case content.Format == records.JSON:
+		return []json.RawMessage{whole}, schema
+	}
+	rows, row = savedRows(whole, schema)
+	if content.IsTable() {
+		for i := range rows {
+			rows[i] = zeros.Fill(rows[i], row)
+		}
+	}
+	return rows, row
+}
+
+// describeSaved returns the description of a type in a value, and its schema with the names of the columns.
+func describeSaved(t types.Type, v value.Exported) (*records.Type, *records.Schema) {
+	described, schema := records.TypeOf(t), records.SchemaOf(t)
+	if v.HasUnexported {
+		schema = records.VariableSchemaOf(t)
+	}
+	described.NameSchema(schema)
+	return described, schema
+}
+
+// pairRows returns a row for each entry of a map whose keys have no text, and the schema of these rows.
+func pairRows(v value.Exported, pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+	var schemas [2]*records.Schema
+	for side, t := range []types.Type{m.Key(), m.Elem()} {
+		described, schema := describeSaved(t, v)
+		for i := range pairs {
+			pairs[i][side] = zeros.Fill(described.NameColumns(pairs[i][side]), schema)
+		}
+		schemas[side] = schema
+	}
+	return records.PairRows(pairs, schemas)
+}
+
+// savedRows returns the records of a value, and their schema: the elements of a list, or else the value itself.
+func savedRows(whole json.RawMessage, s *records.Schema) (rows []json.RawMessage, row *records.Schema) {
+	if s.Kind != records.List && whole[0] != '[' {
+		return []json.RawMessage{whole}, s
+	}
+	for _, element := range records.Parts(whole) {
+		rows = append(rows, element)
+	}
+	return rows, s.Elem
+}
+
+// writeRows replaces a file with records. The notes are about the values that a table changed.
+func writeRows(path string, content records.Output, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
+	file, err := tablefile.CreateOutput(path, content)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Discard()
+	if content.IsTable() {
+		notes, err = writeAsTable(file, content.Format, rows, s, rawCSV)
+	} else {
+		err = writeLines(file, rows)
+	}
+	if err == nil {
+		err = file.Finish()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return notes, file.Commit()
+}
+
+func writeAsTable(file *tablefile.Output, f records.Format, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
+	table, err := records.NewTable()
+	if err != nil {
+		return nil, err
+	}
+	defer table.Close()
+	if err := table.Declare(s, f); err != nil {
+		return nil, err
+	}
+	if err := writeLines(table, rows); err != nil {
+		return nil, err
+	}
+	return file.WriteTable(table, rawCSV)
+}
+
+// writeLines writes each record and its line end in one call.
+func writeLines(to io.Writer, rows []json.RawMessage) error {
+	var line []byte
+	for _, row := range rows {
+		line = append(append(line[:0], row...), '\n')
+		if _, err := to.Write(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package jupyter
+
+import (
+	"errors"
+	"fmt"
+	"go/types"
+	"slices"
+
+	"farm/internal/namespace"
+	"farm/internal/tables/records"
+	"farm/internal/value"
+	"farm/tasks"
+)
+
+// export returns a variable for a file. The kernel writes the JSON from the stored value, unless that needs methods which
+// only a cell can call.
+func (r *run) export(s *scope, name string, opt value.ExportOptions) (value.Exported, error) {
+	if err := r.fetch(s, name); err != nil {
+		return value.Exported{}, err
+	}
+	exported, err := s.export(name, opt)
+	if err != nil || !exported.NeedsCell {
+		return exported, err
+	}
+	info, err := r.runTask(s.namespace, name, ignoreEvent)
+	switch {
+	case err != nil:
+	case info.Missing == "":
+		exported.JSON, exported.Losses = info.Value, exported.CellLosses
+	case exported.JSON == nil:
+		err = fmt.Errorf("%w: %s: %s", tasks.ErrInvalid, name, info.Missing)
+	}
+	return exported, err
+}
+
+// export calls value.Export for a variable whose whole value the scope has.
+func (s *scope) export(name string, opt value.ExportOptions) (value.Exported, error) {
+	stored, err := namespace.LocateValue(s.items, name)
+	if err != nil {
+		return value.Exported{}, err
+	}
+	engine, err := namespace.EngineOf(s.items)
+	if err != nil {
+		return value.Exported{}, err
+	}
+	opt.HasText, opt.Column = s.hasText, records.ColumnOfTag
+	opt.Methods = func(typ, method string) bool {
+		isCalled := engine == namespace.EngineVM || method == "Error" // JSON does not find the methods of yaegi
+		return isCalled && s.declarations[typ+"."+method] != ""
+	}
+	exported, err := value.Export(stored.Data, stored.Root, opt)
+	if e, ok := errors.AsType[*value.LimitError](err); ok {
+		return exported, fmt.Errorf("%w: the JSON of %s has more than %d bytes", tasks.ErrLimit, name, e.Limit)
+	}
+	if _, ok := errors.AsType[*value.CycleError](err); ok {
+		return exported, fmt.Errorf("%w: %s: %w", tasks.ErrInvalid, name, err)
+	}
+	return exported, err
+}
+
+// hasText reports whether a type that the namespace declares or imports has the method String or Error.
+func (s *scope) hasText(path, name string) bool {
+	packages := []*types.Package{s.pkg}
+	for i := 0; i < len(packages); i++ {
+		if found, ok := packages[i].Scope().Lookup(name).(*types.TypeName); ok && packages[i].Path() == path {
+			methods := types.NewMethodSet(types.NewPointer(found.Type()))
+			return methods.Lookup(nil, "String") != nil || methods.Lookup(nil, "Error") != nil
+		}
+		for _, imported := range packages[i].Imports() {
+			if !slices.Contains(packages, imported) {
+				packages = append(packages, imported)
+			}
+		}
+	}
+	return false
+}
+
+// lossNotes describes the losses of a file, and the zeros of its table.
+func lossNotes(losses []value.Loss, zeros *records.Zeros) []string {
+	for _, column := range value.PlacesOf(losses, value.LostOmission) {
+		zeros.MarkFilled(column)
+	}
+	for _, column := range value.PlacesOf(losses, value.LostZero) {
+		zeros.MarkUnknown(column)
+	}
+	return slices.Concat(value.DataLosses(losses), value.OtherForms(losses), zeros.Notes())
+}

@@ -1,0 +1,156 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+	"sync"
+
+	"github.com/klauspost/compress/gzip"
+
+	"farm/cmd/farm/internal/remote/tunnel"
+)
+
+// binary is the executable of this process. Its file stays open, so an upgrade of farm does not change it.
+type binary struct {
+	file   *os.File
+	size   int64
+	name   string // on hosts; it contains a hash of the content
+	glibc  glibc  // the version that it needs
+	packed func() []byte
+}
+
+func openBinary(path string) (*binary, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	hash := sha256.New()
+	size, err := io.Copy(hash, file)
+	if err != nil {
+		_ = file.Close()
+		return nil, err
+	}
+	b := &binary{file: file, size: size, name: fmt.Sprintf("farm-%x", hash.Sum(nil)[:12]), glibc: neededGlibc(file)}
+	b.packed = sync.OnceValue(b.pack)
+	return b, nil
+}
+
+// pack returns the compressed binary, or nil after an error.
+func (b *binary) pack() []byte {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	_, err := io.Copy(w, io.NewSectionReader(b.file, 0, b.size))
+	if errors.Join(err, w.Close()) != nil {
+		return nil
+	}
+	return packed.Bytes()
+}
+
+// contentFor returns the step that installs the binary on a host, and the bytes that follow it. It waits for their compression
+// until ctx ends.
+func (b *binary) contentFor(ctx context.Context, g greeting) (step string, content *io.SectionReader) {
+	if g.hasGzip {
+		done := make(chan []byte, 1)
+		go func() { done <- b.packed() }()
+		select {
+		case <-ctx.Done():
+		case packed := <-done:
+			if packed != nil {
+				return stepUnpack, io.NewSectionReader(bytes.NewReader(packed), 0, int64(len(packed)))
+			}
+		}
+	}
+	return stepInstall, io.NewSectionReader(b.file, 0, b.size)
+}
+
+// greetingWord begins the line in which a host describes itself. The user's shell can print others before it.
+const greetingWord = "farm-host"
+
+// markWord begins the answer to stepMark.
+const markWord = "farm-folder"
+
+// The lines with which the client answers a greeting.
+const (
+	stepMark    = "mark"    // the host gives its folder the next word as a mark, unless it has one, and answers with the mark
+	stepLook    = "look"    // the host greets again
+	stepInstall = "install" // the binary follows
+	stepUnpack  = "unpack"  // the binary follows, compressed with gzip
+	stepAttach  = "attach"  // the input of tunnel.Attach follows
+)
+
+// script is the program for the sh of a host. The user's shell reads it first, and may be csh or fish, so it becomes one line,
+// and has no single quote, backslash or exclamation mark. It writes nothing before the greeting, because the disk may hang.
+//
+// Hosts can share their folder. So the mark is a symbolic link, whose creation is atomic on NFS; ls makes NFS forget that the
+// binary was missing; and ln is better than mv, because another host may already run the binary.
+//
+// The worker inherits each exported variable that the script changes, and a job script gets it from there. So the names have a prefix.
+const script = `farm_dir="${XDG_CACHE_HOME:-$HOME/.cache}/farm/bin"; farm_file="$farm_dir/{name}";
+whole() { [ -x "$1" ] && [ $(wc -c <"$1") -eq {size} ]; };
+clean() { rm -f "$farm_part"; };
+fail() { echo "cannot keep a program in $farm_dir; XDG_CACHE_HOME on that host selects another folder" >&2; exit 1; };
+greet() { farm_state=missing; whole "$farm_file" && farm_state=present; farm_tool=none; command -v gzip >/dev/null && farm_tool=gzip;
+echo; echo ` + greetingWord + ` $farm_state $(uname -s) $(uname -m) $farm_tool $(command -p getconf GNU_LIBC_VERSION 2>/dev/null); };
+greet; farm_copy=;
+while [ -z "$farm_copy" ]; do read -r farm_step farm_word || exit; case $farm_step in
+` + stepAttach + `) exec "$farm_file" worker --` + tunnel.AttachFlag + `;;
+` + stepMark + `) (umask 077; mkdir -p "$farm_dir") || fail; ln -s "$farm_word" "$farm_dir.mark" 2>/dev/null;
+echo ` + markWord + ` $(readlink "$farm_dir.mark" 2>/dev/null);;
+` + stepLook + `) ls "$farm_dir" >/dev/null 2>&1; greet;;
+` + stepInstall + `) farm_copy=cat;;
+` + stepUnpack + `) farm_copy="gzip -dc";;
+*) exit 1;; esac; done;
+umask 077; farm_part=; trap clean EXIT; trap exit HUP PIPE TERM;
+mkdir -p "$farm_dir" && farm_part=$(mktemp "$farm_dir/part.XXXXXX") && $farm_copy >"$farm_part" && chmod 700 "$farm_part" && whole "$farm_part" &&
+{ ln "$farm_part" "$farm_file" 2>/dev/null || whole "$farm_file" || mv -f "$farm_part" "$farm_file"; } && exit;
+fail`
+
+// command returns the command line for a host. Nothing in it comes from the user.
+func (b *binary) command() string {
+	return "exec sh -c '" + strings.NewReplacer("\n", " ", "{name}", b.name, "{size}", fmt.Sprint(b.size)).Replace(script) + "'"
+}
+
+// greeting is what a host says about itself.
+type greeting struct {
+	hasBinary bool
+	platform  string // as in "linux/amd64"
+	hasGzip   bool
+	glibc     glibc
+}
+
+// architectures has the names of Go for the answers of "uname -m" that differ from them.
+var architectures = map[string]string{"x86_64": "amd64", "aarch64": "arm64"}
+
+func parseGreeting(line string) (g greeting, ok bool) {
+	words := strings.Fields(line)
+	if len(words) < 5 || words[0] != greetingWord {
+		return g, false
+	}
+	arch, renamed := architectures[words[3]]
+	if !renamed {
+		arch = words[3]
+	}
+	g = greeting{hasBinary: words[1] == "present", platform: strings.ToLower(words[2]) + "/" + arch, hasGzip: words[4] == "gzip"}
+	if library := words[5:]; len(library) == 2 && library[0] == "glibc" {
+		g.glibc = parseGlibc(library[1])
+	}
+	return g, true
+}
+
+// check returns an error if a host cannot run the binary.
+func (b *binary) check(g greeting) error {
+	if own := runtime.GOOS + "/" + runtime.GOARCH; g.platform != own {
+		return fmt.Errorf("it is a %.40s machine, but this farm binary is for %s", g.platform, own)
+	}
+	if g.glibc != nil && g.glibc.before(b.glibc) {
+		return fmt.Errorf("it has glibc %v, but this farm binary needs %v; %s builds one that needs none", g.glibc, b.glibc, staticBuild)
+	}
+	return nil
+}

@@ -1,0 +1,137 @@
+package slurm
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"farm/internal/work/resources"
+	"farm/internal/work/resources/offer"
+	"farm/tasks"
+)
+
+// The options tell what an allocation will have, before it has waited in the queue. Only the time limit is certain, because a
+// cluster can give whole cores or whole machines. A value that this file cannot read counts as unknown, and Slurm judges it.
+
+// setting returns the value of an option, or else of the variable with its default.
+func (o Options) setting(long, short, ending string) string {
+	if value, has := o.value(long, short); has {
+		return value
+	}
+	return defaultOf(ending)
+}
+
+// timeText matches the forms of --time: days, and up to three further numbers.
+var timeText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6})(?::(\d{1,6}))?(?::(\d{1,6}))?$`)
+})
+
+// timeLimit returns the time limit, or 0.
+func (o Options) timeLimit() (limit time.Duration) {
+	m := timeText().FindStringSubmatch(o.setting("--time", "-t", "TIMELIMIT"))
+	if m == nil {
+		return 0
+	}
+	units := []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second}
+	if beginsWithMinutes := m[1] == "" && m[4] == ""; beginsWithMinutes {
+		units = []time.Duration{0, time.Minute, time.Second, 0}
+	}
+	for i, unit := range units {
+		n, _ := strconv.Atoi(m[i+1]) // a missing part is 0
+		limit += time.Duration(n) * unit
+	}
+	return (limit + time.Minute - 1).Truncate(time.Minute) // Slurm rounds up
+}
+
+// cpus returns the number of CPUs, or 0.
+func (o Options) cpus() int {
+	if !o.hasAny("--cpus-per-task", "-c") || o.hasAny("--mincpus", "--ntasks-per-node", "--ntasks-per-gpu") {
+		return 0
+	}
+	return o.LeastCPUs()
+}
+
+// hasAny reports whether one of some long or short options is present.
+func (o Options) hasAny(names ...string) bool {
+	for _, name := range names {
+		short := name
+		if strings.HasPrefix(name, "--") {
+			short = ""
+		}
+		if _, has := o.value(name, short); has {
+			return true
+		}
+	}
+	return false
+}
+
+// sizeText matches a size of Slurm. Without a unit, it counts MiB.
+var sizeText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\d{1,6})(?:([KMGT])B?)?$`)
+})
+
+func parseSize(text string) int64 {
+	m := sizeText().FindStringSubmatch(strings.ToUpper(text))
+	if m == nil {
+		return 0
+	}
+	n, _ := strconv.ParseInt(m[1], 10, 64) // it has only digits
+	return n << (10 * (1 + strings.Index("KMGT", cmp.Or(m[2], "M"))))
+}
+
+// memory returns the bytes of memory, or 0.
+func (o Options) memory() int64 {
+	if whole, has := o.value("--mem", ""); has {
+		return parseSize(whole)
+	}
+	each, _ := o.value("--mem-per-cpu", "")
+	return min(parseSize(each), resources.MaxMemory/int64(max(o.cpus(), 1))) * int64(o.cpus())
+}
+
+// gpuText matches the GPUs in the value of --gres. The group has their number, unless that is 1.
+var gpuText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^gpu(?::[^:,]*[^:,\d][^:,]*)?(?::(\d{1,4}))?$`)
+})
+
+// gpus returns the number of GPUs, or -1 if it is unknown.
+func (o Options) gpus() int {
+	gres := o.setting("--gres", "", "GRES")
+	count := cmp.Or(o.setting("--gpus", "-G", "GPUS"), o.setting("--gpus-per-node", "", "GPUS_PER_NODE"))
+	switch {
+	case o.setting("--gpus-per-task", "", "GPUS_PER_TASK") != "", o.hasAny("--gpus-per-socket", "--tres-per-task"):
+		return -1
+	case count != "":
+		gres = "gpu:" + count
+	case gres == "":
+		return 0
+	}
+	m := gpuText().FindStringSubmatch(gres)
+	if m == nil {
+		return -1
+	}
+	n, _ := strconv.Atoi(cmp.Or(m[1], "1")) // it has only digits
+	return n
+}
+
+// mayLack returns a need of a task for which the options do not ask, or "".
+func (o Options) mayLack(t *tasks.Task) string {
+	if o.hasAny("--exclusive") || defaultOf("EXCLUSIVE") != "" {
+		return ""
+	}
+	cpus, memory, gpus := o.cpus(), o.memory(), o.gpus()
+	offered, _ := offer.Machine{CPUs: o.LeastCPUs(), Memory: memory}.Complete(offer.Offer{}, 0, offer.WorkerReserve)
+	switch {
+	case cpus > 0 && t.CPUs > cpus:
+		return fmt.Sprintf("%d CPUs instead of %d", t.CPUs, cpus)
+	case memory > 0 && t.Memory > offered.Memory:
+		return fmt.Sprintf("%s of memory instead of the %s that a worker offers of %s", resources.FormatSize(t.Memory),
+			resources.FormatSize(offered.Memory), resources.FormatSize(memory))
+	case gpus >= 0 && t.Resources["gpu"] > gpus:
+		return fmt.Sprintf("gpu=%d instead of %d", t.Resources["gpu"], gpus)
+	}
+	return ""
+}

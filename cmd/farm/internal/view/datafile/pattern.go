@@ -1,0 +1,248 @@
+package datafile
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/tables/glob"
+	"farm/internal/tables/records"
+)
+
+// expand replaces each pattern by the files that it selects. A file with the exact name of a pattern
+// stands for itself.
+func expand(streams *console.Streams, patterns []string) (out []string, err error) {
+	for _, pattern := range patterns {
+		if !isPattern(pattern) {
+			tellOfOtherMatches(streams, pattern)
+			out = append(out, pattern)
+			continue
+		}
+		found, err := matches(streams, pattern)
+		if err != nil {
+			return nil, err
+		}
+		before, folder := len(out), ""
+		for _, name := range found {
+			if st, err := os.Stat(name); err == nil && st.IsDir() {
+				folder = cmp.Or(folder, name)
+			} else if isLockFile(name) && !strings.Contains(pattern, "~") {
+				streams.Message("%s: farm skips %s, with which Office marks an open file", pattern, name)
+			} else if name == records.Stdin {
+				out = append(out, "./"+name)
+			} else {
+				out = append(out, name)
+			}
+		}
+		if len(out) == before {
+			return nil, noMatch(pattern, folder)
+		}
+		if folder != "" && !strings.Contains(pattern, "**") {
+			streams.Message("%s: farm skips folders such as %s; ** in a pattern selects the files in them", pattern, folder)
+		}
+	}
+	return out, nil
+}
+
+// noMatch returns the error for a pattern without files. folder is one that matches it, or "".
+func noMatch(pattern, folder string) error {
+	if folder == "" {
+		return usage.Errorf("no file matches %q", pattern)
+	}
+	return usage.Errorf("no file matches %q, only folders such as %s; --files '%s/' makes an input of each folder", pattern, folder, strings.TrimRight(pattern, "/"))
+}
+
+// expandInputs is expand for --files, where a pattern that ends with a slash selects folders. Their paths lose that slash,
+// because {/} would be empty otherwise.
+func expandInputs(streams *console.Streams, patterns []string) (paths []string, err error) {
+	for _, pattern := range patterns {
+		var found []string
+		if strings.HasSuffix(pattern, "/") {
+			found, err = expandFolders(streams, pattern)
+		} else {
+			found, err = expandFiles(streams, pattern)
+		}
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, found...)
+	}
+	for _, path := range paths {
+		if err := checkName(path); err != nil {
+			return nil, err
+		}
+	}
+	return paths, nil
+}
+
+func expandFiles(streams *console.Streams, pattern string) ([]string, error) {
+	paths, err := expand(streams, []string{pattern})
+	for i := 0; i < len(paths) && err == nil; i++ {
+		err = checkFile(paths[i])
+	}
+	return paths, err
+}
+
+func expandFolders(streams *console.Streams, pattern string) (paths []string, err error) {
+	found := []string{pattern}
+	if isPattern(pattern) {
+		if found, err = matches(streams, pattern); err != nil {
+			return nil, err
+		}
+	}
+	if len(found) == 0 {
+		return nil, usage.Errorf("no folder matches %q", pattern)
+	}
+	for _, path := range found {
+		if _, err := os.Stat(path); err != nil { // with the slash, also for a file
+			return nil, usage.MissingFile(err)
+		}
+		paths = append(paths, cmp.Or(strings.TrimRight(path, "/"), "/"))
+	}
+	return paths, nil
+}
+
+// matches returns the files and folders that a pattern selects.
+func matches(streams *console.Streams, pattern string) ([]string, error) {
+	found, err := glob.Expand(pattern, func(err error) { streams.Message("%s: skipped: %v", pattern, err) })
+	if err != nil {
+		return nil, usage.Errorf("%s is not a usable pattern: %v", console.QuoteStart(pattern), err)
+	}
+	return found, nil
+}
+
+// tellOfOtherMatches warns if the name of a file would select further files as a pattern.
+func tellOfOtherMatches(streams *console.Streams, name string) {
+	if !glob.IsPattern(name) {
+		return
+	}
+	found, _ := glob.Expand(name, func(error) {}) // an invalid pattern is only a name
+	if i := slices.IndexFunc(found, func(path string) bool { return filepath.Clean(path) != filepath.Clean(name) }); i >= 0 {
+		streams.Message("warning: a file has the name %s, so farm takes only that one, and not others such as %s; remove it if you mean the pattern", name, found[i])
+	}
+}
+
+// isLockFile reports whether a path is that of the hidden file that Excel, Word and PowerPoint
+// keep beside an open document.
+func isLockFile(path string) bool {
+	ext := strings.ToLower(filepath.Ext(path))
+	return strings.HasPrefix(filepath.Base(path), "~$") && slices.ContainsFunc([]string{".xl", ".doc", ".ppt"}, func(s string) bool { return strings.HasPrefix(ext, s) })
+}
+
+// isPattern reports whether a text is a pattern, and not the name of an existing file.
+func isPattern(text string) bool {
+	_, err := os.Lstat(text)
+	return err != nil && glob.IsPattern(text)
+}
+
+// Select returns the files and folders that patterns select, each once, as relative paths from the folder base. That
+// is "" for the current folder. If a pattern is absolute or begins with .., base is the deepest folder that
+// contains the beginnings of all patterns up to their first wildcard.
+func Select(streams *console.Streams, patterns []string) (base string, names []string, err error) {
+	absolute := func(path string) string { return path }
+	if slices.ContainsFunc(patterns, func(p string) bool { return !filepath.IsLocal(p) }) {
+		here, err := os.Getwd()
+		if err == nil {
+			here, err = filepath.EvalSymlinks(here) // .. is the real parent
+		}
+		if err != nil {
+			return "", nil, err
+		}
+		absolute = func(path string) string {
+			if filepath.IsAbs(path) {
+				return filepath.Clean(path)
+			}
+			return filepath.Join(here, path)
+		}
+		for _, p := range patterns {
+			base = commonFolder(base, absolute(fixedFolder(p)))
+		}
+	}
+	paths, err := expandInputs(streams, patterns)
+	if err != nil {
+		return "", nil, err
+	}
+	seen := map[string]bool{}
+	for _, path := range paths {
+		name, err := filepath.Rel(base, absolute(path))
+		if err != nil || !filepath.IsLocal(name) {
+			return "", nil, usage.Errorf("%s is outside the folder at which its pattern begins; give it a pattern of its own", path)
+		}
+		if !seen[name] {
+			seen[name], names = true, append(names, name)
+		}
+	}
+	return base, names, nil
+}
+
+// SelectInPlace is like Select for files that do not travel. It returns the paths as a shell would expand them.
+func SelectInPlace(streams *console.Streams, patterns []string) ([]string, error) {
+	paths, err := expandInputs(streams, patterns)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	seen := map[string]bool{}
+	for _, path := range paths {
+		if clean := filepath.Clean(path); !seen[clean] {
+			seen[clean], names = true, append(names, path)
+		}
+	}
+	return names, nil
+}
+
+// fixedFolder returns the folders of a pattern before its first wildcard.
+func fixedFolder(pattern string) string {
+	folder := filepath.Dir(cmp.Or(strings.TrimRight(pattern, "/"), "/"))
+	for isPattern(pattern) && glob.IsPattern(folder) {
+		folder = filepath.Dir(folder)
+	}
+	return folder
+}
+
+// commonFolder returns the deepest folder that contains two absolute ones. a can be "".
+func commonFolder(a, b string) string {
+	if a == "" {
+		return b
+	}
+	for {
+		if rel, err := filepath.Rel(a, b); err == nil && filepath.IsLocal(rel) {
+			return a
+		}
+		a = filepath.Dir(a)
+	}
+}
+
+// innerDots matches a path with .. after a name. After a link, such a path is not what its text suggests.
+var innerDots = regexp.MustCompile(`(^|/)([^/.][^/]*|\.[^/.][^/]*|\.\.[^/]+)/(.*/)?\.\./`)
+
+// checkFile returns an error unless a path names a regular file.
+func checkFile(path string) error {
+	st, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return usage.MissingFile(err)
+	case st.IsDir():
+		return usage.Errorf("%s is a folder; '%s' selects the files in it, and '%[1]s/' the folder itself", path, filepath.Join(glob.Escape(path), "**"))
+	case !st.Mode().IsRegular():
+		return usage.Errorf("%s is not a regular file, so it cannot travel to a worker", path)
+	}
+	return nil
+}
+
+// checkName returns an error if a path cannot be an input.
+func checkName(path string) error {
+	switch {
+	case !utf8.ValidString(path):
+		return usage.Errorf("the name %q is not valid UTF-8, which an input needs; rename the file", path)
+	case innerDots.MatchString(path):
+		return usage.Errorf("%s has .. after a name; a pattern can have .. only at its beginning", path)
+	}
+	return nil
+}

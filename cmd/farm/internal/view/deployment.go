@@ -1,0 +1,93 @@
+package view
+
+import (
+	"strconv"
+	"strings"
+
+	"farm/internal/work/label"
+	"farm/internal/work/taskopts"
+	"farm/tasks"
+)
+
+// DeploymentJSON is a deployment.
+type DeploymentJSON struct {
+	Pattern string `json:"pattern" about:"namespaces that run its program"`
+	DeployedVersionJSON
+	Signatures map[string]string     `json:"signatures,omitempty" about:"parameters and results of each method; not in deployment list"`
+	Reads      []string              `json:"reads,omitempty" about:"methods that permit reads; not in deployment list"`
+	Earlier    []DeployedVersionJSON `json:"earlier,omitempty" about:"kept versions before it, the newest first; only in deployment show"`
+	Unchanged  bool                  `json:"unchanged,omitempty" about:"whether the deployment had this program and these settings already"`
+	Warnings   []string              `json:"warnings,omitempty" about:"warnings of the check"`
+	Overridden []string              `json:"overridden,omitempty" about:"refusals that --accept or --force has overridden"`
+}
+
+// DeployedVersionJSON is one version of a deployment.
+type DeployedVersionJSON struct {
+	Version      uint64            `json:"version" about:"number of the version, from 1"`
+	Created      string            `json:"created" about:"time at which it took effect"`
+	By           string            `json:"by,omitempty" about:"token that has deployed it, and whose rights its messages have"`
+	Source       string            `json:"source" about:"import path of the package"`
+	Commit       string            `json:"commit,omitempty" about:"Git commit of the source, with -dirty if the repository had further changes"`
+	Type         string            `json:"type,omitempty" about:"the only struct that the pattern serves"`
+	Together     []string          `json:"together,omitempty" about:"other patterns that switch and roll back with it"`
+	Restores     uint64            `json:"restores,omitempty" about:"version that this rollback repeats"`
+	Methods      []string          `json:"methods" about:"methods that callers can name"`
+	Archs        []string          `json:"archs" about:"architectures of the program"`
+	ProgramBytes int64             `json:"program_bytes" about:"size of its executables"`
+	SharedBytes  int64             `json:"shared_bytes,omitempty" about:"size of its shared files"`
+	Uses         []string          `json:"uses,omitempty" about:"grants that each call has, as in --use"`
+	Args         map[string]string `json:"args,omitempty" about:"arguments of each call"`
+	Labels       map[string]string `json:"labels,omitempty" about:"labels that the worker must have"`
+	Slots        int               `json:"slots,omitempty" about:"calls that each worker may run beside its ordinary slots"`
+	CPUs         int               `json:"cpus,omitempty" about:"number of CPUs that each call needs"`
+	Memory       int64             `json:"memory,omitempty" about:"bytes of memory that each call needs"`
+	Resources    map[string]int    `json:"resources,omitempty" about:"counted resources that each call needs, by name"`
+}
+
+// Deployment returns the JSON form of a deployment.
+func Deployment(i *tasks.DeploymentInfo) DeploymentJSON {
+	d := DeploymentJSON{Pattern: i.Pattern, DeployedVersionJSON: deployedVersion(i), Unchanged: i.Unchanged, Warnings: i.Warnings, Overridden: i.Overridden}
+	d.Reads = Reads(i)
+	d.Signatures = map[string]string{}
+	for method, s := range i.Signatures {
+		d.Signatures[method] = s.Text
+	}
+	for _, earlier := range i.Earlier {
+		d.Earlier = append(d.Earlier, deployedVersion(earlier))
+	}
+	return d
+}
+
+func deployedVersion(i *tasks.DeploymentInfo) DeployedVersionJSON {
+	return DeployedVersionJSON{
+		Version: i.Version, Created: Time(i.Created), By: i.By, Source: i.Source, Restores: i.Restores, Methods: i.Methods,
+		Commit: i.Commit, Type: i.Type, Together: i.Together, Slots: i.Slots,
+		Archs: i.Archs, ProgramBytes: i.ProgramBytes, SharedBytes: i.SharedBytes,
+		Uses: i.Grants, Args: i.Args, Labels: i.Labels, CPUs: i.CPUs, Memory: i.Memory, Resources: i.Resources,
+	}
+}
+
+// DeploymentSettings calls line with the name and the text of each setting of a version. The text of an absent one is "".
+func DeploymentSettings(i *tasks.DeploymentInfo, line func(name, text string)) {
+	line("program", SizeText(i.ProgramBytes)+" for "+strings.Join(i.Archs, " and "))
+	line("shared", SizeText(i.SharedBytes))
+	line("uses", strings.Join(i.Grants, ", "))
+	if i.Slots > 0 {
+		line("slots", strconv.Itoa(i.Slots))
+	}
+	for _, arg := range label.Format(i.Args) {
+		line("arg", arg)
+	}
+	for _, l := range taskopts.Of(i).Lines() {
+		line(l.Name, l.Text)
+	}
+}
+
+// VersionText returns the number of a version, and for a rollback also the version that it repeats.
+func VersionText(i *tasks.DeploymentInfo) string {
+	text := strconv.FormatUint(i.Version, 10)
+	if i.Restores != 0 {
+		text += " (rollback to " + strconv.FormatUint(i.Restores, 10) + ")"
+	}
+	return text
+}

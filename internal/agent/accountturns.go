@@ -1,0 +1,152 @@
+package agent
+
+import (
+	"slices"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/gcpace"
+)
+
+// A namespace of numbers takes three times its size while it is loaded: the worker has the encoded
+// variables, and the process has them encoded and decoded. Storing adds two more copies of the changed
+// ones. So an attempt waits in its slot before it loads, and again before it stores, unless that memory
+// is free or can be evicted. For example, a worker with 256 MiB runs two namespaces at once if each has
+// 20 MiB, but only one if each has 40 MiB.
+//
+// The waits cannot form a cycle:
+//
+//   - An attempt that will store waits only for those that are storing, until the leader has their reports.
+//   - Any other attempt also waits for those that run, and for those that have begun to wait earlier.
+//   - An attempt outside a stretch also waits for the store of the drafts that are in its way. It leaves
+//     their loops a slot, and gives up after draftPatience. No attempt in a stretch waits for it meanwhile.
+
+const (
+	// turnInterval is the time between two checks of an attempt that waits for its turn.
+	turnInterval = 2 * time.Millisecond
+	// largeChange is the size in bytes of the variables from which their load or store needs a turn.
+	largeChange = 1 << 20
+	// draftPatience is the longest wait for the store of a loop, which can be paused.
+	draftPatience = time.Minute
+)
+
+// awaitTurn waits until the claim of the entry fits, or until nobody is left who could free memory.
+// It returns early if stop reports true. The caller must hold the lock, which is released meanwhile.
+func (e *Entry) awaitTurn(stop func() bool) {
+	g := e.agent
+	g.account.lastTicket++
+	e.ticket = g.account.lastTicket
+	for began := time.Now(); !e.attempt.IsRead(); {
+		isShort := e.isLarge() && g.plannedBytes(e) > g.tracker.Limits.Plan()
+		e.awaitsDrafts = isShort && time.Since(began) < draftPatience && e.mayAwaitDrafts()
+		g.askForStores()
+		if !e.awaitsDrafts && !e.mustLetPass(isShort) {
+			break
+		}
+		g.mu.Unlock()
+		time.Sleep(turnInterval)
+		isStopped := stop()
+		g.mu.Lock()
+		if isStopped {
+			break
+		}
+	}
+	e.ticket, e.awaitsDrafts = 0, false
+	g.askForStores()
+}
+
+func (e *Entry) waits() bool { return e.ticket != 0 }
+
+// mustLetPass reports whether a waiting attempt comes after another one. isShort means that its claim does not fit.
+func (e *Entry) mustLetPass(isShort bool) bool {
+	c := &e.agent.account
+	isReported := func(t transit) bool { return t.attempt.State == attempts.Reported }
+	if isShort && slices.ContainsFunc(c.reports, isReported) {
+		return true
+	}
+	return slices.ContainsFunc(c.busy, func(other *Entry) bool {
+		switch {
+		case other == e, !other.isLarge(), other.attempt.IsRead():
+			return false
+		case !other.waits():
+			return isShort && (other.stores || !e.stores)
+		case e.stores, e.attempt.InStretch() && !other.attempt.InStretch():
+			return false
+		}
+		return other.ticket < e.ticket || (isShort && other.stores)
+	})
+}
+
+// mayAwaitDrafts reports whether the attempt would fit after a store of the loops, and leaves them a slot.
+func (e *Entry) mayAwaitDrafts() bool {
+	g := e.agent
+	if e.attempt.InStretch() || !g.cfg.Drafts.IsStated || !g.tracker.IsCrowdedByDrafts(e.peakBytes()) {
+		return false
+	}
+	waiting := 0
+	for _, other := range g.account.busy {
+		if other.waits() && !other.attempt.InStretch() {
+			waiting++
+		}
+	}
+	return waiting < g.cfg.Slots
+}
+
+// askForStores tells the tracker for how much memory attempts wait.
+func (g *Agent) askForStores() {
+	g.tracker.Awaited = 0
+	for _, e := range g.account.busy {
+		if e.awaitsDrafts {
+			g.tracker.Awaited = max(g.tracker.Awaited, e.peakBytes())
+		}
+	}
+}
+
+// plannedBytes estimates the memory that no eviction can free, if the given attempt goes on beside those
+// that do not wait. It includes room for the largest store that is yet to begin.
+func (g *Agent) plannedBytes(next *Entry) int64 {
+	c := &g.account
+	bytes := g.tracker.PinnedShare() + g.transitBytes()
+	for _, t := range c.reports {
+		bytes += g.ownShare(t.bytes)
+	}
+	for _, e := range c.entries {
+		if e.attempt == nil && !e.isEvictable() {
+			bytes += e.bytes
+		}
+	}
+	var storing, largest int64
+	for _, e := range c.busy {
+		bytes += g.ownShare(e.attempt.Namespace.LoadedBytes())
+		switch {
+		case e.waits() && e != next:
+			bytes += e.bytes
+			continue
+		case e.stores:
+			storing += max(e.storeBytes()-g.ownShare(e.received), 0)
+		default:
+			largest = max(largest, e.storeBytes())
+		}
+		bytes += max(e.bytes, e.planned)
+	}
+	return bytes + max(storing, largest)
+}
+
+// ownBytes returns the memory of the attempt's namespace in the worker's own process.
+func (e *Entry) ownBytes() int64 {
+	return e.agent.ownShare(e.attempt.Namespace.LoadedBytes() + e.fetching)
+}
+
+// storeBytes returns the memory for encoding the changes, and for their copy in the worker.
+func (e *Entry) storeBytes() int64 { return e.changing + e.agent.ownShare(e.changing) }
+
+// peakBytes estimates the most memory that the attempt will take.
+func (e *Entry) peakBytes() int64 { return max(e.bytes, e.planned) + e.ownBytes() + e.storeBytes() }
+
+// isLarge reports whether the attempt takes turns, and is watched. The memory of the others counts after their end.
+func (e *Entry) isLarge() bool {
+	return e.changing >= largeChange || e.held/2 >= attempts.LargeDraftBytes
+}
+
+// isConverting reports whether the process decodes or encodes variables, so that it runs no code of the task.
+func (e *Entry) isConverting() bool { return e.phase != gcpace.Running && !e.waits() }

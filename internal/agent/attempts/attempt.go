@@ -1,0 +1,141 @@
+package attempts
+
+import (
+	"io"
+	"time"
+
+	"farm/internal/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/wave"
+)
+
+// Key identifies an attempt.
+type Key struct {
+	Task   string
+	Number uint32
+}
+
+// Ref returns the key as messages contain it.
+func (k Key) Ref() *api.AttemptRef { return &api.AttemptRef{Task: k.Task, Attempt: k.Number} }
+
+func keyOf(r *api.AttemptRef) Key { return Key{r.GetTask(), r.GetAttempt()} }
+
+// nameBytes returns the approximate size of the key in a message, in bytes.
+func (k Key) nameBytes() int { return len(k.Task) + 12 }
+
+// Phase is the state of an attempt on its worker.
+type Phase int
+
+// States of an attempt.
+const (
+	Waiting  Phase = iota // until the earlier attempts of its namespace have run and a slot is free
+	Running               // its execution has started
+	Reported              // the report waits for the leader's answer
+	Removed               // settled, returned, voided or discarded; the worker sends nothing more about it
+)
+
+// Attempt is an attempt that the leader assigned to the worker. Only the tracker changes it.
+type Attempt struct {
+	Key
+	Assign    *api.Assign
+	Work      *api.Work        // nil if the worker cannot decode it
+	JobSpec   *api.JobSpec     // program of its job; nil without a job, and for handlers
+	Namespace *CachedNamespace // nil if the namespace is private
+	Shared    *api.Shared      // namespaces of a transaction; nil for other attempts, and until its predecessor has ended
+	State     Phase
+	Arrived   time.Time
+	Started   time.Time
+	Base      uint64 // version of the namespace before the attempt; for a transaction, the sum of its versions
+
+	Pooled      bool // it uses a slot of its deployment, see Pool
+	LacksMemory bool // the worker has refused it memory, so its task will probably start again
+	NeedsStores bool // its code can wait, import namespaces or save checkpoints that must last, see MustCheckCode
+	HoldsUnits  bool // it is a read that has booked a counted resource; the agent sets this
+
+	// InSprint means that the tracker has created the attempt for one wave, and that the leader does not know it. Nobody
+	// can watch its output. Its messages keep their arguments, however large, because most never enter a report.
+	InSprint bool
+	// Further has the letters that follow Work in a sprint. The executor may deliver some of them together
+	// with Work, in one exchange with its process. It takes them in order, and sets FurtherBegun to the
+	// number that it has begun. It stops at a failure, so only the last of these letters can have failed.
+	// Each letter gets the whole timeout, and its own limits.
+	Further      []wave.Letter
+	FurtherBegun int
+	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
+
+	execution    Execution // nil before the start
+	pool         *Pool     // nil before the start, and unless it is Pooled
+	lane         *lane     // nil before the start, and if it is Pooled
+	isGuest      bool      // see lanes.go
+	guestLine    string    // its key in lanes.guestLines
+	report       Report
+	undo         *ItemDelta // restores the namespace to Base; nil if nothing changed
+	position     uint64     // position among all arrivals and reports
+	inStep       bool       // its task belongs to a step; this outlasts Assign
+	urgent       bool       // the report does not wait for others
+	sent         bool       // the report was sent on this stream
+	uploaded     bool       // the cluster has the chunks
+	uploadQueued bool       // the chunks are being uploaded, or wait for it
+	stopped      bool       // the leader has asked to stop it
+	saves        bool       // it has sent a checkpoint
+	standsIn     bool       // it waits, but counts as started because calls of its sprint run
+
+	saved *api.CheckpointRequest // the last checkpoint of a call in a sprint
+
+	readOf *readCopy // nil unless it is a read
+	abandonment
+	stretchPlace
+	mayRepeat  bool  // its loop has stretches, although the attempt can be an ordinary one
+	storeBytes int64 // its part of draftMemory.storeBytes
+	// Lender is the namespace of the calls if they wait for this read, which can then use their decoded fields.
+	Lender *CachedNamespace
+
+	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
+	follower *Attempt  // transaction that waits for this one, see series.go
+	pinned   bool      // it reads an earlier version of its namespaces, so it is in no series
+	// The report has an upload. The follower waits for the leader's answer, because its report must not
+	// overtake this one, and it gets large values from the farm.
+	waitsForCommit bool
+}
+
+// Execution is a running attempt, as the worker executes it.
+type Execution interface {
+	// Cancel stops the attempt because its task was cancelled. The worker reports its end.
+	Cancel()
+	// Discard stops the attempt because the leader does not expect a report.
+	Discard()
+}
+
+// Report is the end of an attempt.
+type Report struct {
+	*api.Complete
+	Changes ItemDelta     // changes of the namespace, if the attempt succeeded
+	Chunks  []chunk.Chunk // chunks to which the report refers; the worker uploads them before the report
+	// Files is the bundle of the created files, or nil. The worker uploads it before the report, and then
+	// sets Complete.Files. It must stay readable until Release.
+	Files   *io.SectionReader
+	Release func() // called when the report is no longer needed; can be nil
+
+	FileEntries []bundle.Entry // of Files; only in a step
+
+	// In a stretch, an executor with processes names the one in which a successful attempt has run.
+	// Kept means that this process has not encoded the changes, see Attempt.MayKeep.
+	Process Process
+	Kept    bool
+	Held    int64 // with Kept: the memory that the process has measured for the namespace, in bytes
+	// Resident, with Kept, is the growth of the process since its start, in bytes. It includes garbage.
+	Resident int64
+	Fresh    int64 // with Kept: the private memory of that process at its start, in bytes
+
+	inherited  []chunk.Chunk // further chunks, which earlier versions have; they are uploaded only if the farm misses any
+	itemChunks int           // number of Chunks at the end that SetChanges has added
+}
+
+func (r *Report) release() {
+	if r.Release != nil {
+		r.Release()
+	}
+	r.Release, r.Chunks, r.Files = nil, nil, nil
+	r.inherited = nil
+}

@@ -1,0 +1,341 @@
+package attempts
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"farm/internal/api"
+	"farm/internal/chunk"
+)
+
+// In a stretch of a loop, reports have no items. The changes stay on the worker as a draft, until a
+// task that stores reports all of them. See "Drafts" in the package comment.
+//
+// A draft is never undone. Each task names the number of tasks before it, and runs only if exactly
+// so many have succeeded in the draft. So one attempt at most succeeds for each number, and if the
+// leader has counted n tasks, it has counted the same n as the worker. For example, a new stream
+// voids the report of the fifth task. If the leader had accepted that report, the next task names
+// five predecessors, and runs. Otherwise it names four, and the worker reports the draft as lost.
+
+// Process identifies a process of an executor. The tracker only compares it.
+type Process any
+
+// draft describes the changes of a namespace in a stretch. It exists from the first success on.
+// While it exists, the items can differ from every committed version.
+type draft struct {
+	stretch uint64
+	tasks   uint64          // that have succeeded in it
+	changed map[string]bool // keys that it has put or deleted; true if the committed version has the key
+	keeper  Process         // has changes that the items lack; can be nil
+	hasRun  bool            // it has had another attempt than the one that opens a sprint
+	encodes bool            // a keeper had to encode early, so no process keeps changes again
+	storing bool            // its keeper has encoded for the store, which is yet to be reported
+	stored  bool            // its changes are reported; only a later task shows that they are committed
+	lost    string          // the reason why it cannot continue, or empty
+	used    time.Time       // end of its last attempt
+}
+
+// DraftRef refers to a draft even after its end. The zero value refers to none.
+type DraftRef struct{ draft *draft }
+
+// Draft returns the present draft of the namespace.
+func (ns *CachedNamespace) Draft() DraftRef { return DraftRef{ns.draft} }
+
+// IsDropped reports whether the draft is lost, or has left the worker before a later task has shown
+// that its store is committed. Its rounds can then run again.
+func (r DraftRef) IsDropped() bool { return r.draft != nil && r.draft.lost != "" }
+
+// stretchPlace is the place of an attempt in a stretch, as in api.StepPlace. It is zero outside.
+type stretchPlace struct {
+	stretch, draft uint64
+	stores         bool
+	mayRemove      bool   // the draft goes on after a removal of its namespace
+	opens, reports uint64 // numbers of sprints
+}
+
+func stretchPlaceOf(in *api.Assign) stretchPlace {
+	if in.Step.GetStretch() == 0 || in.Namespace == "" {
+		return stretchPlace{}
+	}
+	p := in.Step
+	return stretchPlace{stretch: p.Stretch, draft: p.Draft, stores: p.Stores, mayRemove: p.FallsBack, opens: p.OpensSprint, reports: p.ReportsSprint}
+}
+
+// InStretch reports whether the changes of the attempt go into a draft.
+func (a *Attempt) InStretch() bool { return a.stretch != 0 }
+
+// Stores reports whether the attempt runs no code, and reports the changes of its draft. An
+// executor gets it only if the draft has a keeper, and then ends it with Tracker.Encoded.
+func (a *Attempt) Stores() bool { return a.stores }
+
+// MustCheckCode reports whether an executor must set NeedsStores before it runs the attempt. Only the parts of a
+// loop bring code into a stretch, so the first one speaks for the whole draft.
+func (a *Attempt) MustCheckCode() bool {
+	if a.Namespace == nil || !a.Assign.GetStep().GetFallsBack() || a.Work.GetIsMessage() {
+		return false
+	}
+	d := a.Namespace.draft
+	return !a.InStretch() || d == nil || !d.hasRun
+}
+
+// KeepsCheckpoints reports whether the loop of the attempt must run ordinary rounds if its code can save a
+// checkpoint. The end of a stretch takes the checkpoints with it, and only the user can accept that.
+func (a *Attempt) KeepsCheckpoints() bool { return a.Assign.GetStep().GetHasDefaultInterval() }
+
+// isUndraftable returns api.Complete.Undraftable for an attempt that ends. In a stretch, a checkpoint
+// matters only if the attempt fails.
+func (a *Attempt) isUndraftable(ending api.Ending) bool {
+	hasSaved := a.saves || a.saved != nil
+	if !a.InStretch() {
+		return a.NeedsStores || (hasSaved && a.KeepsCheckpoints())
+	}
+	needsCheckpoint := hasSaved && ending != api.Ending_SUCCESS
+	return a.NeedsStores || (needsCheckpoint && a.Assign.GetStep().GetFallsBack())
+}
+
+// Keeper returns the only process in which the attempt can run, or nil if the items are complete.
+func (a *Attempt) Keeper() Process {
+	if !a.InStretch() || a.Namespace.draft == nil {
+		return nil
+	}
+	return a.Namespace.draft.keeper
+}
+
+// MayKeep reports whether the process of the attempt can keep its changes without encoding them.
+func (a *Attempt) MayKeep() bool {
+	if !a.InStretch() || a.stores {
+		return false
+	}
+	return a.Namespace.draft == nil || !a.Namespace.draft.encodes
+}
+
+// IsKeptBy reports whether a later task can still need the changes that a process keeps.
+func (ns *CachedNamespace) IsKeptBy(p Process) bool {
+	return ns.hasOpenDraft() && ns.draft.keeper == p
+}
+
+// hasOpenDraft reports whether the stretch of a loop would be lost with the namespace.
+func (ns *CachedNamespace) hasOpenDraft() bool {
+	d := ns.draft
+	return d != nil && !d.stored && d.lost == ""
+}
+
+// hasUnreportedRounds is like hasOpenDraft, and includes a failure in a sprint that no task has reported yet.
+func (ns *CachedNamespace) hasUnreportedRounds() bool { return ns.hasOpenDraft() || ns.sprinter != nil }
+
+// loseDraft records why the draft of a namespace cannot continue, if there is a draft.
+func (ns *CachedNamespace) loseDraft(cause string) {
+	if d := ns.draft; d != nil && d.lost == "" {
+		d.lost, d.keeper, d.stored = cause, nil, false
+	}
+}
+
+// leaveDraft handles the arrival of an attempt at a namespace with a draft. It reports whether the
+// namespace is still in memory.
+//
+// The leader gives all members new epochs when it drops a stretch. So a later task in the same
+// epoch proves that a store is committed. In any other epoch, the version of the copy may stand for
+// other content, and not even a delta can build on it.
+func (t *Tracker) leaveDraft(ns *CachedNamespace, a *Attempt) bool {
+	sameEpoch := ns.Epoch == a.Assign.Epoch
+	switch {
+	case sameEpoch && (a.stretch == ns.draft.stretch || ns.inUse()):
+		return true // admit checks the draft when the attempt has its turn
+	case sameEpoch && ns.draft.stored:
+		ns.draft = nil
+		return true
+	}
+	t.discardAttempts(ns)
+	t.removeNamespace(ns)
+	return false
+}
+
+// admit compares the attempt whose turn it is with the draft of its namespace, and reports whether
+// an executor must run it. Otherwise the attempt has ended, has gone back to the leader, or waits for
+// other stores.
+func (t *Tracker) admit(a *Attempt) bool {
+	ns := a.Namespace
+	if d := ns.draft; d != nil && d.stretch != a.stretch {
+		if !d.stored {
+			t.forget(ns)
+			return false
+		}
+		ns.draft = nil
+	}
+	t.recordInStretches(a)
+	if !a.InStretch() {
+		return t.mayRunOrdinary(a)
+	}
+	t.refuseIfFull(a)
+	if a.reports != 0 {
+		return t.admitReport(a)
+	}
+	if ns.sprinter != nil && !a.InSprint {
+		t.meetSprint(ns.sprinter)
+	}
+	switch cause := t.whyLost(a); {
+	case cause != "":
+		t.endUnrun(a, lostReport(cause))
+	case a.opens != 0 && a.Work != nil:
+		t.openSprint(a)
+	case !a.stores:
+		return true
+	case a.Keeper() != nil:
+		return t.mayEncode(a)
+	default:
+		t.endUnrun(a, a.reportWithoutCode())
+	}
+	return false
+}
+
+// whyLost returns the reason why the worker lacks the draft that an attempt names, or "".
+func (t *Tracker) whyLost(a *Attempt) string {
+	switch d := a.Namespace.draft; {
+	case a.stretch == t.drafts.lostStretch:
+		return t.drafts.lostBecause
+	case d == nil && a.draft == 0:
+		return ""
+	case d == nil:
+		return "the worker lacks the rounds since the last store"
+	case d.lost != "":
+		return d.lost
+	case d.stored || d.tasks != a.draft:
+		return fmt.Sprintf("the worker has run %d tasks since the last store, and the farm has counted %d", d.tasks, a.draft)
+	}
+	return ""
+}
+
+// finishInDraft is the part of Finish for an attempt in a stretch. It moves the changes from the
+// report into the draft, or from the draft into the report of a store.
+func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
+	ns, keeper := a.Namespace, a.Keeper()
+	switch {
+	case a.State != Running:
+		if keeper != nil {
+			ns.loseDraft("an attempt was interrupted in the process with the rounds since the last store")
+		}
+		return
+	case a.spoilsDraft(r):
+		ns.loseDraft("an earlier task of the namespace has not succeeded")
+		r.Stretch, r.Draft = a.stretch, a.draft
+		return
+	}
+	cause := t.whyLost(a)
+	if keeper != nil && keeper != r.Process {
+		cause = "the task has not run in the process with the rounds since the last store"
+	}
+	if cause != "" {
+		ns.loseDraft(cause)
+		r.release()
+		*r = Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: r.Epoch, Base: r.Base, Ending: api.Ending_DRAFT_LOST, Cause: cause}}
+		return
+	}
+	if ns.draft == nil {
+		ns.draft = &draft{stretch: a.stretch, changed: map[string]bool{}}
+	}
+	d := ns.draft
+	r.Stretch, r.Draft = d.stretch, d.tasks
+	if !a.InSprint {
+		d.tasks++
+	}
+	d.keeper, d.used = nil, t.now
+	d.hasRun = d.hasRun || a.opens == 0
+	removes := r.Removes && a.reports == 0 // a reporting task only repeats what its calls have done
+	if r.Kept && !removes {
+		d.keeper = r.Process
+		ns.memory.record(r, keeper == nil)
+	} else if !a.stores {
+		ns.memory = keeperMemory{}
+	}
+	t.addToDraft(ns, r.takeChanges())
+	if removes {
+		t.addToDraft(ns, ItemDelta{Delete: slices.Collect(maps.Keys(ns.Items))})
+		clear(d.changed) // the farm removes the committed items before it applies the store
+	}
+	if a.stores {
+		t.store(ns, r)
+	}
+}
+
+// spoilsDraft reports whether the report of an attempt in a stretch ends its draft.
+func (a *Attempt) spoilsDraft(r *Report) bool {
+	return r.Ending != api.Ending_SUCCESS || (r.Removes && !a.mayRemove)
+}
+
+// Encoded adds the changes that the keeper of a running attempt has encoded to the draft. The attempt
+// has run no code. It waits again, and can then run in any process. See ItemDelta.SplitLarge.
+func (t *Tracker) Encoded(a *Attempt, keeper Process, changes ItemDelta, now time.Time) {
+	if d := a.Namespace.draft; d != nil && d.keeper == keeper {
+		d.keeper, d.encodes, d.storing = nil, true, a.stores
+		a.Namespace.memory.encoded = a.Namespace.memory.held
+		t.addToDraft(a.Namespace, changes)
+	}
+	t.Unstart(a, now)
+	if a.stopped { // the request came too late for the execution
+		t.Return(a)
+	}
+}
+
+func (t *Tracker) addToDraft(ns *CachedNamespace, changes ItemDelta) {
+	if len(changes.Put)+len(changes.Delete) == 0 {
+		return
+	}
+	for _, key := range slices.AppendSeq(slices.Clone(changes.Delete), maps.Keys(changes.Put)) {
+		if _, known := ns.draft.changed[key]; !known {
+			_, ns.draft.changed[key] = ns.Items[key]
+		}
+	}
+	ns.apply(changes)
+	t.contentChanged(ns)
+}
+
+// store puts all changes of a draft into a report.
+func (t *Tracker) store(ns *CachedNamespace, r *Report) {
+	all := ItemDelta{Put: map[string][]byte{}}
+	for _, key := range slices.Sorted(maps.Keys(ns.draft.changed)) {
+		item, exists := ns.Items[key]
+		switch large := ns.Large[key]; {
+		case large != nil:
+			all.PutLarge(key, large)
+		case exists:
+			all.Put[key] = item
+		case ns.draft.changed[key]:
+			all.Delete = append(all.Delete, key)
+		}
+	}
+	ns.draft.stored, ns.draft.changed = true, nil
+	if len(all.Put)+len(all.Delete) == 0 {
+		return
+	}
+	ns.Version++
+	if t.NoChunks {
+		r.Put, r.Delete = all.items(), all.Delete
+		return
+	}
+	r.SetChanges(all, ns.SmallBytes)
+	// A patch inherits chunks from its base, which may have existed only in the draft.
+	r.Chunks, r.inherited = append(r.Chunks, r.inherited...), nil
+}
+
+// takeChanges is the opposite of SetChanges.
+func (r *Report) takeChanges() ItemDelta {
+	changes := r.Changes
+	r.Changes, r.Put, r.Delete, r.inherited = ItemDelta{}, nil, nil, nil
+	// A copy, so that the report does not keep replaced items in memory. It is nil without chunks.
+	r.Chunks = append([]chunk.Chunk(nil), r.Chunks[:len(r.Chunks)-r.itemChunks]...)
+	r.itemChunks = 0
+	return changes
+}
+
+// voidInDraft is undoReported for an attempt in a stretch. Its changes stay, see the top of the file.
+func (t *Tracker) voidInDraft(a *Attempt) {
+	ns := a.Namespace
+	ns.unsettled = slices.DeleteFunc(ns.unsettled, func(b *Attempt) bool { return a == b })
+	if ns.blockedBy == a {
+		ns.blockedBy = nil
+	}
+	t.sendUnsettled(ns) // they may have waited for the upload of the voided report
+	t.enqueue(ns)
+}

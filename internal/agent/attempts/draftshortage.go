@@ -1,0 +1,90 @@
+package attempts
+
+import (
+	"fmt"
+
+	"farm/internal/api"
+)
+
+// If the drafts on a worker exceed a limit of draftmemory.go, its reports name that shortage. The loop
+// then stores after the present round, so it loses nothing, and goes on with ordinary rounds.
+//
+// An ordinary round shows whether the next stretch would fit. Its namespaces can leave the cache at
+// once, so the tracker adds up their sizes as they pass.
+
+// maxMeasuredLoops limits Tracker.rounds. Nobody tells a worker about the end of a loop.
+const maxMeasuredLoops = 256
+
+// roundSize has the sizes of the namespaces that an ordinary round has used on this worker.
+type roundSize struct {
+	round        uint64
+	byNamespace  map[string]int64
+	bytes        int64
+	earlierBytes int64 // of the round before
+}
+
+// add records the size of a namespace, and returns an estimate for the whole round.
+func (s *roundSize) add(round uint64, ns *CachedNamespace) int64 {
+	if s.byNamespace == nil || s.round != round {
+		next := roundSize{round: round, byNamespace: map[string]int64{}}
+		if round == s.round+1 {
+			next.earlierBytes = s.bytes
+		}
+		*s = next
+	}
+	s.bytes += ns.ItemBytes - s.byNamespace[ns.Name]
+	s.byNamespace[ns.Name] = ns.ItemBytes
+	return max(s.bytes, s.earlierBytes)
+}
+
+// nameShortage completes the report of a task whose loop has stretches. The namespace has its changes.
+func (t *Tracker) nameShortage(a *Attempt, place *api.StepPlace) {
+	switch c, ns := a.report.Complete, a.Namespace; {
+	case c.Ending == api.Ending_DRAFT_LOST && a.InStretch() && a.stretch == t.drafts.lostStretch:
+		c.Shortage = t.drafts.lostBecause
+	case c.Ending != api.Ending_SUCCESS:
+	case a.stores:
+		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
+	case a.InStretch():
+		c.Shortage = t.shortageOf(t.drafts.open)
+	default:
+		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
+		c.Shortage = t.shortageWith(t.drafts.open+t.measureRound(ns, place), max(t.drafts.mostChanging, ns.changedBytes))
+	}
+}
+
+// measureRound returns the size of the namespaces that a loop has on this worker.
+func (t *Tracker) measureRound(ns *CachedNamespace, place *api.StepPlace) int64 {
+	if len(place.Group) == 0 {
+		return ns.ItemBytes
+	}
+	loop := place.Group[0] // a namespace belongs to one loop at a time
+	if t.rounds[loop] == nil {
+		if t.rounds == nil || len(t.rounds) >= maxMeasuredLoops {
+			t.rounds = map[string]*roundSize{}
+		}
+		t.rounds[loop] = &roundSize{}
+	}
+	return t.rounds[loop].add(place.Round, ns)
+}
+
+// shortageOf explains why stretches with so many bytes of variables do not fit, or returns "".
+func (t *Tracker) shortageOf(bytes int64) string {
+	return t.shortageWith(bytes, t.drafts.mostChanging)
+}
+
+// shortageWith is shortageOf for a given size of the largest store.
+func (t *Tracker) shortageWith(bytes, changing int64) string {
+	maxPinned, _ := t.Limits.pinnedLimit()
+	switch {
+	case t.Limits.Offered > 0 && bytes > t.variableLimit():
+		return t.lackOfOffer(bytes)
+	case maxPinned > 0 && t.drafts.pinned > maxPinned:
+		return t.lackOfOwnMemory()
+	case t.Limits.IsStated && t.peakOf(bytes, changing) > t.Limits.Plan():
+		return t.lackForStore(bytes, changing)
+	case t.Awaited > 0 && t.drafts.open > 0:
+		return fmt.Sprintf("another namespace waits for %d MiB of its --memory of %d MiB", t.Awaited>>20, t.Limits.Offered>>20)
+	}
+	return ""
+}

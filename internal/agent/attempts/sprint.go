@@ -1,0 +1,224 @@
+package attempts
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"farm/internal/api"
+	"farm/internal/work/wave"
+)
+
+// In a sprint, the rounds of a stretch run without tasks (see package wave). The tracker then creates
+// the attempts itself, and these are called calls. They take slots, processes and drafts like all other
+// attempts, but the leader never hears of them. Their reports stay here.
+//
+// A draft counts its tasks, so that the leader can detect outdated variables. It does not count calls,
+// because the leader does not know them. Instead, the task that reports a sprint must directly follow the
+// task that has opened it. Any task between them loses the draft, and so does a missing or repeated wave.
+//
+//	sprint.go        joining, leaving and losing a sprint
+//	sprintwave.go    the leader's batches, and the answers
+//	sprintcall.go    the calls of a member
+//	sprintletter.go  which messages can pass outside the log
+//	sprintflood.go   the limits on the letters of a wave
+//	sprintfiles.go   the files of letters
+//	sprintnote.go    output and values for the journal
+//	sprintreport.go  the task that brings the last round back into the log
+
+// sprints is the part of a Tracker that runs sprints.
+type sprints struct {
+	byNumber map[uint64]*sprint
+	calls    int         // waiting and running ones; Tracker.attempts lacks them
+	stream   uint64      // counts the streams
+	pieces   wave.Joiner // of the present stream
+}
+
+// sprint is the share of this worker in a sprint. It exists for as long as it has a member.
+type sprint struct {
+	number  uint64
+	members []*member // from the first wave on, in the order of their positions
+
+	// The first wave sets these fields.
+	byPosition []*member // has nil for the members on other workers
+	positions  map[string]int
+
+	at     wave.Place // of the last wave on this worker
+	room   uint64     // as in its batch
+	stream uint64     // on which that batch has arrived
+
+	busy      int       // members that have a call
+	delivered uint64    // letters of the wave
+	exit      wave.Exit // the greatest one so far
+	ended     bool      // the leader has sent wave.End
+	unheard   bool      // the leader lacks the notes of the last wave
+
+	// These fields describe the letters that the wave has sent to members on this worker.
+	local      uint64 // their number
+	localBytes int
+	lastLocal  wave.Letter
+
+	sent sentCounts // by the members on this worker, in the last wave
+
+	// These lists are empty between two uses. They only save allocations.
+	outgoing []wave.Letter   // for answerIfDone
+	senders  [][]wave.Letter // for deliver
+}
+
+// hasBegun reports whether a call may have changed a draft.
+func (s *sprint) hasBegun() bool { return s.byPosition != nil }
+
+// member is a namespace in a sprint.
+type member struct {
+	sprint   *sprint
+	ns       *CachedNamespace
+	position int
+	patterns
+
+	call     *Attempt // nil between two waves
+	reporter *Attempt // the reporting task, if it has arrived during a call
+	usage    api.Usage
+
+	// These fields describe the present round.
+	report Report   // of the part, or of the call that has failed
+	files  []Report // of the letters that have created files
+	failed bool
+	voted  bool
+
+	// These fields describe the last wave.
+	inbox   []wave.Letter
+	begun   int           // letters of the inbox that earlier calls have delivered
+	sent    []*api.Submit // all subtasks
+	letters []wave.Letter // the same subtasks, as far as they are letters
+	notes   notes
+}
+
+// openingWait is the extra time for which a task that opens a sprint waits for a slot. The scheduler has put the
+// member beside its neighbours. If the worker returned the task, the member could run elsewhere for the whole stretch.
+const openingWait = 5 * time.Second
+
+// openingTime returns openingWait if such a task is next in the namespace, and otherwise 0.
+func (ns *CachedNamespace) openingTime() time.Duration {
+	if len(ns.queue) > 0 && ns.queue[0].opens != 0 {
+		return openingWait
+	}
+	return 0
+}
+
+// openSprint ends a task that opens a sprint, and makes its namespace a member.
+func (t *Tracker) openSprint(a *Attempt) {
+	in, work, ns := a.Assign, a.Work, a.Namespace
+	t.endUnrun(a, a.reportWithoutCode())
+	s := t.sprints.byNumber[a.opens]
+	if s == nil {
+		s = &sprint{number: a.opens}
+		t.sprints.byNumber[s.number] = s
+	}
+	if s.hasBegun() {
+		ns.loseDraft("the namespace has joined a sprint after its first wave")
+		return
+	}
+	ns.sprinter = &member{sprint: s, ns: ns, position: int(in.Step.Position), patterns: patternsOf(in, work)}
+	s.members = append(s.members, ns.sprinter)
+}
+
+// reportWithoutCode returns the success of an attempt that leaves its draft as it is.
+func (a *Attempt) reportWithoutCode() Report {
+	r := Report{Complete: &api.Complete{Ending: api.Ending_SUCCESS, Outcome: &api.Outcome{}}}
+	a.keepKeeper(&r)
+	return r
+}
+
+// keepKeeper completes the report of an attempt that has needed no process.
+func (a *Attempt) keepKeeper(r *Report) {
+	r.Process, r.Kept = a.Keeper(), a.Keeper() != nil
+	r.Held, r.Resident = a.Namespace.memory.held, a.Namespace.memory.resident
+}
+
+// gather finds the members that the first batch names, and reports whether all are here.
+func (t *Tracker) gather(s *sprint, b *wave.Batch) bool {
+	place := s.members[0].part.Step
+	named, byPosition := make([]*member, 0, len(s.members)), make([]*member, len(place.Group))
+	for _, name := range b.Members {
+		ns := t.namespaces[name]
+		if ns == nil || ns.sprinter == nil || ns.sprinter.sprint != s {
+			return false
+		}
+		m := ns.sprinter
+		isInGroup := uint(m.position) < uint(len(place.Group)) && place.Group[m.position] == name
+		hasSamePlace := len(m.part.Step.Group) == len(place.Group) && m.part.Step.Round == b.Round
+		if !isInGroup || !hasSamePlace || byPosition[m.position] != nil {
+			return false
+		}
+		named, byPosition[m.position] = append(named, m), m
+	}
+	if len(named) == 0 {
+		return false
+	}
+	for _, m := range slices.Clone(s.members) {
+		if uint(m.position) >= uint(len(byPosition)) || byPosition[m.position] != m {
+			t.loseMember(m, "the namespace has moved to another worker")
+		}
+	}
+	slices.SortFunc(named, func(a, b *member) int { return cmp.Compare(a.position, b.position) })
+	s.members, s.byPosition, s.positions = named, byPosition, make(map[string]int, len(place.Group))
+	for position, name := range place.Group {
+		s.positions[name] = position
+	}
+	return true
+}
+
+// meetSprint takes a member out of its sprint, because an ordinary task is about to run in its namespace.
+func (t *Tracker) meetSprint(m *member) {
+	if m.sprint.hasBegun() {
+		t.loseMember(m, "a task has come before the report of a sprint")
+		return
+	}
+	t.leaveSprint(m) // the loop has done without the sprint
+}
+
+// loseMember gives up the draft of a member. While waves run, the other members depend on its letters.
+func (t *Tracker) loseMember(m *member, cause string) {
+	if s := m.sprint; s.hasBegun() && !s.ended {
+		t.loseSprint(s, cause)
+		return
+	}
+	t.dropMember(m, cause)
+}
+
+// loseSprint gives up all drafts of a sprint, and tells the leader.
+func (t *Tracker) loseSprint(s *sprint, cause string) {
+	t.dropSprint(s, cause)
+	t.answer(s, &wave.Answer{Place: wave.Place{Sprint: s.number}, Lost: cause})
+}
+
+func (t *Tracker) dropSprint(s *sprint, cause string) {
+	for len(s.members) > 0 {
+		t.dropMember(s.members[len(s.members)-1], cause)
+	}
+}
+
+// dropMember stops the call of a member, and loses its draft.
+func (t *Tracker) dropMember(m *member, cause string) {
+	m.ns.loseDraft(cause)
+	t.updateMemory(m.ns)
+	t.leaveSprint(m)
+	if a := m.call; a != nil {
+		t.sprints.takeCall(m)
+		t.discard(a)
+		t.remove(a)
+	}
+}
+
+// leaveSprint makes a member an ordinary draft again.
+func (t *Tracker) leaveSprint(m *member) {
+	s := m.sprint
+	m.ns.sprinter = nil
+	m.report.release()
+	releaseAll(m.files)
+	i := slices.Index(s.members, m)
+	s.members = slices.Delete(s.members, i, i+1)
+	if len(s.members) == 0 {
+		delete(t.sprints.byNumber, s.number)
+	}
+}

@@ -1,0 +1,203 @@
+package attempts
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/api"
+	"farm/internal/work/wave"
+)
+
+// sprintWorker is a tracker with its outbox. Its helpers play the leader, for a loop with the stretch 7.
+type sprintWorker struct {
+	*Tracker
+	outbox
+	t       *testing.T
+	group   []string
+	members []int // positions on this worker
+
+	sprint   uint64
+	tasks    map[int]uint64 // of each draft
+	order    uint64
+	reports  map[string]*api.Complete // by task
+	answers  []*wave.Answer
+	assigned map[string]bool
+}
+
+// sprintOutbox is the Outbox of a sprintWorker. It fails the test if the leader hears of an unknown attempt.
+type sprintOutbox struct{ *sprintWorker }
+
+func (o sprintOutbox) check(task string) {
+	if !o.assigned[task] {
+		o.t.Fatalf("the leader hears of %s, which it has not assigned", task)
+	}
+}
+
+func (o sprintOutbox) Started(r *api.AttemptRef) {
+	o.check(r.Task)
+	o.outbox.Started(r)
+}
+
+func (o sprintOutbox) Return(r *api.AttemptRef) {
+	o.check(r.Task)
+	o.outbox.Return(r)
+}
+
+func (o sprintOutbox) Report(c *api.Complete) {
+	o.check(c.Task)
+	o.reports[c.Task] = c
+}
+
+func (o sprintOutbox) ReportSoon(c *api.Complete)          { o.Report(c) }
+func (o sprintOutbox) Checkpoint(q *api.CheckpointRequest) { o.check(q.Task) }
+
+func (o sprintOutbox) Answer(encoded wave.Encoding) {
+	a, err := wave.DecodeAnswer(slices.Concat(encoded...))
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	o.answers = append(o.answers, a)
+}
+
+func newSprintWorker(t *testing.T, size int, members ...int) *sprintWorker {
+	w := &sprintWorker{t: t, members: members, sprint: 40, tasks: map[int]uint64{}, reports: map[string]*api.Complete{}, assigned: map[string]bool{}}
+	for position := range size {
+		w.group = append(w.group, fmt.Sprint("c", position))
+	}
+	w.Tracker = New(sprintOutbox{w}, 1)
+	return w
+}
+
+func (w *sprintWorker) handle(i *api.Instruction) {
+	w.t.Helper()
+	if !w.Handle(i, time.Time{}) {
+		w.t.Fatalf("the worker refuses %v", i)
+	}
+}
+
+// assignTo assigns the next task of a draft, and returns its ID.
+func (w *sprintWorker) assignTo(position int, place *api.StepPlace, work *api.Work) string {
+	w.order++
+	place.Position, place.Group = int32(position), w.group
+	place.Stretch, place.Draft = 7, w.tasks[position]
+	in := &api.Assign{Task: fmt.Sprintf("loop/t%d-%d", w.order, position), Namespace: w.group[position], Epoch: 1, Order: w.order, Step: place}
+	in.Work, _ = proto.Marshal(work)
+	if place.Draft == 0 {
+		in.Load = &api.Load{Version: 1}
+	}
+	w.tasks[position]++
+	w.assigned[in.Task] = true
+	w.handle(assign(in))
+	return in.Task
+}
+
+// take returns the report of a task, and settles it.
+func (w *sprintWorker) take(task string) *api.Complete {
+	w.t.Helper()
+	c := w.reports[task]
+	if c == nil {
+		w.t.Fatalf("task %s has no report", task)
+	}
+	w.handle(&api.Instruction{Do: &api.Instruction_Settled{Settled: &api.AttemptRef{Task: task, Attempt: 1, Version: 2}}})
+	return c
+}
+
+func (w *sprintWorker) wantNoCall() {
+	w.t.Helper()
+	if a := w.Next(); a != nil {
+		w.t.Fatalf("an executor gets %s", a.Task)
+	}
+}
+
+// open opens a new sprint.
+func (w *sprintWorker) open(round uint64) {
+	w.t.Helper()
+	w.sprint++
+	for _, position := range w.members {
+		task := w.assignTo(position, &api.StepPlace{Round: round, OpensSprint: w.sprint}, &api.Work{Source: "part"})
+		w.wantNoCall()
+		if c := w.take(task); c.Ending != api.Ending_SUCCESS || c.Draft != w.tasks[position]-1 {
+			w.t.Fatalf("the opening task reports %v", c)
+		}
+	}
+	w.outbox = nil
+}
+
+func (w *sprintWorker) batch(order wave.Order, round, number uint64, letters ...wave.Letter) *wave.Batch {
+	return &wave.Batch{Place: wave.Place{Sprint: w.sprint, Round: round, Wave: number}, Order: order, Room: 1 << 20, Letters: letters}
+}
+
+func (w *sprintWorker) firstBatch(round uint64) *wave.Batch {
+	b := w.batch(wave.Run, round, 0)
+	for _, position := range w.members {
+		b.Members = append(b.Members, w.group[position])
+	}
+	return b
+}
+
+func pieceOf(data []byte, rest uint64) *api.Instruction {
+	return &api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: data, Rest: rest}}}
+}
+
+// tell sends a batch in two pieces.
+func (w *sprintWorker) tell(b *wave.Batch) {
+	w.t.Helper()
+	encoded := slices.Concat(b.Encode()...)
+	w.handle(pieceOf(encoded[:3], uint64(len(encoded)-3)))
+	w.handle(pieceOf(encoded[3:], 0))
+}
+
+func (w *sprintWorker) end(round, number uint64, unheard bool) {
+	b := w.batch(wave.End, round, number)
+	b.Unheard = unheard
+	w.tell(b)
+}
+
+func (w *sprintWorker) assignReport(position int, round uint64) string {
+	return w.assignTo(position, &api.StepPlace{Round: round, ReportsSprint: w.sprint}, &api.Work{Source: "part"})
+}
+
+// reportOf lets a member without calls report the sprint.
+func (w *sprintWorker) reportOf(position int, round uint64) *api.Complete {
+	w.t.Helper()
+	task := w.assignReport(position, round)
+	w.wantNoCall()
+	return w.take(task)
+}
+
+func (w *sprintWorker) takeAnswer() *wave.Answer {
+	w.t.Helper()
+	if len(w.answers) != 1 {
+		w.t.Fatalf("the worker has sent %d answers", len(w.answers))
+	}
+	a := w.answers[0]
+	w.answers = nil
+	return a
+}
+
+// reconnect begins a new stream, and checks that its Hello names no call.
+func (w *sprintWorker) reconnect() *api.Hello {
+	h := &api.Hello{}
+	w.FillHello(h)
+	for _, r := range slices.Concat(h.Holds, h.Began) {
+		sprintOutbox{w}.check(r.Task)
+	}
+	w.Resume()
+	return h
+}
+
+func messageTo(namespace string, arguments ...[]byte) *api.Submit {
+	return &api.Submit{Id: "loop/x/1", Namespace: namespace, Work: &api.Work{IsMessage: true, Call: "get", Encoded: arguments}}
+}
+
+func outcomeIn(t *testing.T, note []byte) *api.Outcome {
+	o := &api.Outcome{}
+	if err := proto.Unmarshal(note, o); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}

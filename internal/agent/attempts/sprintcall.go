@@ -1,0 +1,236 @@
+package attempts
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/api"
+	"farm/internal/work/wave"
+)
+
+// maxNamedMethod is the greatest length of a method's name in an error, in characters.
+const maxNamedMethod = 200
+
+// patterns describes the calls of a member. It has only one call at a time, so all of them share these messages.
+type patterns struct {
+	part, message         *api.Assign
+	partWork, messageWork *api.Work
+
+	// In sprint 2c, the member at position 3 has the part "loop/r7-3-2c" in round 7, and its first letter
+	// is "loop/m2c-3-1". No other task has these IDs, so the IDs of their subtasks are free too.
+	loop                     string // with the slash
+	afterRound, beforeLetter string
+	numbered                 uint64             // letters that earlier calls have delivered in the sprint
+	furtherTask              func(i int) string // for Attempt.FurtherTask
+}
+
+// patternsOf takes over the assignment of a task that has opened a sprint.
+func patternsOf(in *api.Assign, work *api.Work) patterns {
+	place := in.Step
+	in.Work, in.Load, in.Order, in.HasCheckpoint, in.OtherCode = nil, nil, 0, false, ""
+	in.Step = nil // a copy of the group for each member would take quadratic time
+	message := proto.CloneOf(in)
+	in.Step, message.Step = place, place
+	message.After, message.Left = nil, 0
+	if attached := message.Attached; attached != nil {
+		attached.Input, attached.PlainInput = nil, nil
+	}
+	loop, _, _ := strings.Cut(in.Task, "/")
+	sprint, position := strconv.FormatUint(place.OpensSprint, 36), strconv.Itoa(int(place.Position))
+	p := patterns{part: in, message: message, partWork: work, loop: loop + "/"}
+	p.afterRound, p.beforeLetter = "-"+position+"-"+sprint, p.loop+"m"+sprint+"-"+position+"-"
+	p.messageWork = &api.Work{IsMessage: true, Args: work.Args, FileAttributes: work.FileAttributes, DefaultEngine: work.DefaultEngine}
+	p.messageWork.KeepFiles, p.messageWork.KeepFailedFiles = work.KeepFiles, work.KeepFailedFiles
+	p.messageWork.Leftovers = work.Leftovers
+	place.OpensSprint = 0
+	return p
+}
+
+func (p *patterns) partID(round uint64) string {
+	var digits [20]byte
+	return p.loop + "r" + string(strconv.AppendUint(digits[:0], round, 10)) + p.afterRound
+}
+
+// letterID returns the ID of a letter of the present call, whose first letter has the index 0.
+func (p *patterns) letterID(index int) string {
+	var digits [20]byte
+	return p.beforeLetter + string(strconv.AppendUint(digits[:0], p.numbered+uint64(index)+1, 36))
+}
+
+// queueCall lets the part of a member, or its next letters, wait for a slot.
+func (t *Tracker) queueCall(m *member) {
+	at, ns := m.sprint.at, m.ns
+	a := &Attempt{Namespace: ns, InSprint: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
+	a.mayRemove = m.part.Step.FallsBack
+	a.Number, a.stretch, a.draft = 1, ns.draft.stretch, ns.draft.tasks
+	if at.Wave == 0 {
+		a.Task, a.Assign, a.Work = m.partID(at.Round), m.part, m.partWork
+		m.part.Step.Round = at.Round
+	} else {
+		if m.furtherTask == nil {
+			m.furtherTask = func(i int) string { return m.letterID(i + 1) }
+		}
+		l := &m.inbox[m.begun]
+		a.Task, a.Assign, a.Work = m.letterID(0), m.message, m.messageWork
+		a.Work.Call, a.Work.Inputs, a.Work.Encoded = l.Call, l.Inputs, l.Encoded
+		a.Further, a.FurtherTask = m.inbox[m.begun+1:], m.furtherTask
+	}
+	a.Assign.Task = a.Task
+	m.call = a
+	t.sprints.calls++
+	ns.insert(a)
+	t.enqueue(ns)
+}
+
+// takeCall separates a member from its call, whose removal is then no loss.
+func (l *sprints) takeCall(m *member) {
+	m.call = nil
+	l.calls--
+}
+
+// IsLetter reports whether the attempt delivers letters of a sprint.
+func (a *Attempt) IsLetter() bool { return a.FurtherTask != nil }
+
+// callerOf returns the member whose present call an attempt is, or nil.
+func callerOf(a *Attempt) *member {
+	if !a.InSprint || a.Namespace.sprinter == nil || a.Namespace.sprinter.call != a {
+		return nil
+	}
+	return a.Namespace.sprinter
+}
+
+// removeCall follows the removal of a call that has no result.
+func (t *Tracker) removeCall(a *Attempt) {
+	if m := callerOf(a); m != nil {
+		t.sprints.takeCall(m)
+		t.loseMember(m, "the worker has given up a call of the sprint")
+	}
+}
+
+// all yields the calls of all sprints.
+func (l *sprints) all() iter.Seq[*Attempt] {
+	return func(yield func(*Attempt) bool) {
+		for _, s := range l.byNumber {
+			for _, m := range s.members {
+				if m.call != nil && !yield(m.call) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// finishCall is Finish for a running call. The draft has its changes.
+func (t *Tracker) finishCall(a *Attempt, r Report) {
+	ns := a.Namespace
+	m := ns.sprinter
+	s := m.sprint
+	t.sprints.takeCall(m)
+	a.State, ns.running = Removed, nil
+	t.updateMemory(ns)
+	if r.Files == nil && r.Release != nil { // the next calls may wait for this memory
+		r.Release()
+		r.Release = nil
+	}
+	if r.Ending == api.Ending_SUCCESS && len(r.Submits) > 0 {
+		s.refuseFlood(&r)
+	}
+	m.record(a, r)
+	if m.begun < len(m.inbox) && !m.failed {
+		t.queueCall(m)
+		t.followCancellation(m)
+		return
+	}
+	m.inbox, m.begun = emptied(m.inbox), 0
+	m.messageWork.Inputs, m.messageWork.Encoded = nil, nil
+	s.busy--
+	t.answerIfDone(s)
+	if m.isCancelled() {
+		t.Requeue(m.reporter) // it needs no more time than a return would
+	}
+	t.enqueue(ns)
+}
+
+// record adds the result of a call to what its member has done.
+func (m *member) record(a *Attempt, r Report) {
+	s := m.sprint
+	isPart := s.at.Wave == 0
+	m.usage.Cpu += r.Usage.GetCpu()
+	m.usage.PeakMemory = max(m.usage.PeakMemory, r.Usage.GetPeakMemory())
+	m.notes.add(r.Outcome, isPart && m.position == 0 && r.Ending == api.Ending_SUCCESS)
+	if !isPart {
+		m.begun += 1 + a.FurtherBegun
+		m.numbered += uint64(1 + a.FurtherBegun)
+	}
+	if a.spoilsDraft(&r) { // the draft is lost, see finishInDraft
+		if !isPart {
+			m.nameLetter(r.Complete, &m.inbox[m.begun-1])
+		}
+		m.report.release()
+		m.report, m.failed = r, true
+		s.exitWith(wave.Failure)
+		return
+	}
+	m.voted = m.voted || r.VotesToStop
+	m.collect(r.Submits)
+	if r.Removes || r.Access != nil || len(r.Timers)+len(r.Replies)+len(r.Misfits) > 0 {
+		s.exitWith(wave.OtherSubtask)
+	}
+	if !isPart {
+		m.followRemovals(r.Complete)
+		m.report.addEffects(r.Complete)
+		m.keepFiles(&r)
+		r.release()
+		return
+	}
+	r.Submits = nil
+	m.report = r
+	if r.Files != nil || r.Complete.Files != nil {
+		s.exitWith(wave.AfterRound)
+	}
+}
+
+// followRemovals follows the success of a letter. A removal cancels the messages that its namespace has sent to
+// itself, also those that wait in the inbox. The report of a sprint cannot tell the later ones apart.
+func (m *member) followRemovals(c *api.Complete) {
+	isOwn := func(x *api.Submit) bool { return x.Namespace == m.ns.Name }
+	switch {
+	case c.Removes:
+		m.report.Removes, m.report.Undraftable = true, false
+		rest := slices.DeleteFunc(m.inbox[m.begun:], func(l wave.Letter) bool { return l.From == m.position })
+		m.inbox = m.inbox[:m.begun+len(rest)]
+	case m.report.Removes && slices.ContainsFunc(c.Submits, isOwn):
+		m.report.Undraftable = true
+	}
+}
+
+// addEffects adds what a letter has done besides its subtasks. Only the scheduler can judge that.
+func (r *Report) addEffects(c *api.Complete) {
+	if c.Access != nil {
+		r.Access = c.Access
+	}
+	r.Timers = append(r.Timers, c.Timers...)
+	r.Replies = append(r.Replies, c.Replies...)
+	r.Misfits = append(r.Misfits, c.Misfits...)
+}
+
+// nameLetter adds the letter to the error of its call, if there is one. The user sees that error in a part of the loop.
+func (m *member) nameLetter(c *api.Complete, l *wave.Letter) {
+	e := c.Outcome.GetError()
+	if e == nil {
+		return
+	}
+	name := fmt.Sprintf("message %.*s from %s: ", maxNamedMethod, strings.ToValidUTF8(l.Call, "?"), m.part.Step.Group[l.From])
+	e.Message = name + e.Message
+	if text, hasKind := strings.CutPrefix(c.Cause, e.Kind+": "); hasKind {
+		c.Cause = e.Kind + ": " + name + text
+	}
+	if len(e.Raw) > 0 {
+		e.Raw = append([]byte(name), e.Raw...)
+	}
+}

@@ -1,0 +1,89 @@
+package attempts
+
+import (
+	"fmt"
+
+	"farm/internal/api"
+	"farm/internal/base/text"
+	"farm/internal/work/wave"
+)
+
+// The leader counts the letters of a wave only after its end. If each letter sends hundreds of further ones,
+// the worker's memory would be full before that. So the worker fails a call whose messages the log would refuse too.
+
+// maxLimitCause is the greatest length of the error of such a call, in bytes.
+const maxLimitCause = 1000
+
+// sentCounts has the numbers of the subtasks that calls have sent in a wave.
+type sentCounts struct {
+	all int
+	// byReceiver is nil until the wave has so many subtasks that one receiver can be full.
+	byReceiver map[string]int
+	refusal    string // empty until a call has exceeded a limit
+}
+
+func (c *sentCounts) reset() { *c = sentCounts{} }
+
+// refuseFlood counts the subtasks of a successful call, and makes its report a failure if they exceed a limit.
+//
+// That failure drops the round, so the later calls of the wave fail too if they send anything. The earlier
+// messages go, because a report with so many would lose the stretch, and hide the error.
+func (s *sprint) refuseFlood(r *Report) {
+	c := &s.sent
+	if c.refusal == "" {
+		c.refusal = c.add(r.Submits, s.members)
+	}
+	if c.refusal == "" {
+		return
+	}
+	r.failAtLimit(c.refusal)
+	for _, m := range s.members {
+		m.sent, m.letters = nil, nil
+	}
+}
+
+// add counts the subtasks of a call, and describes the limit that they exceed. Otherwise it returns "".
+func (c *sentCounts) add(subtasks []*api.Submit, members []*member) string {
+	c.all += len(subtasks)
+	if c.all <= wave.MaxReceived {
+		return ""
+	}
+	if c.byReceiver == nil {
+		c.byReceiver = map[string]int{}
+		for _, m := range members {
+			c.count(m.sent)
+		}
+	}
+	const remedy = "which is the limit: unless they multiply by mistake, spread them over more "
+	switch full := c.count(subtasks); {
+	case full != "":
+		return fmt.Sprintf("%d messages wait for namespace %s, "+remedy+"receivers or rounds, or join them", wave.MaxReceived, full)
+	case c.all > wave.MaxSent:
+		return fmt.Sprintf("%d messages wait for their wave, "+remedy+"rounds, or join them", wave.MaxSent)
+	}
+	return ""
+}
+
+// count adds subtasks to byReceiver, and returns one of their receivers that has too many, or "".
+func (c *sentCounts) count(subtasks []*api.Submit) (full string) {
+	for _, x := range subtasks {
+		isTimer := x.Delay != 0 || x.At != 0
+		if x.Namespace == "" || isTimer { // it stands in no line
+			continue
+		}
+		c.byReceiver[x.Namespace]++
+		if full == "" && c.byReceiver[x.Namespace] > wave.MaxReceived {
+			full = x.Namespace
+		}
+	}
+	return full
+}
+
+// failAtLimit replaces the success in the report of a call by a failure without retries. Only its output stays.
+func (r *Report) failAtLimit(message string) {
+	r.release()
+	message = text.Clip(text.Valid(message), maxLimitCause)
+	was := r.Outcome
+	o := &api.Outcome{Stdout: was.GetStdout(), Stderr: was.GetStderr(), Error: &api.TaskError{Kind: "limit", Message: message}}
+	*r = Report{Complete: &api.Complete{Ending: api.Ending_PERMANENT, Cause: "limit: " + message, Outcome: o, Usage: r.Usage}}
+}

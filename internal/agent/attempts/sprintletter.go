@@ -1,0 +1,93 @@
+package attempts
+
+import (
+	"slices"
+	"strings"
+
+	"farm/internal/api"
+	"farm/internal/work/kinds"
+	"farm/internal/work/wave"
+)
+
+// maxLocalBytes limits the arguments of the letters that one wave sends to members on the same worker. The
+// leader never sees these letters, so its limits do not count them.
+const maxLocalBytes = 256 << 20
+
+// collect keeps the subtasks of a call until the next wave.
+func (m *member) collect(subtasks []*api.Submit) {
+	s := m.sprint
+	m.sent = append(m.sent, subtasks...)
+	for _, x := range subtasks {
+		to, isInGroup := s.positions[x.Namespace]
+		if !isInGroup || !m.isLetter(x) {
+			s.exitWith(wave.OtherSubtask)
+			continue
+		}
+		m.letters = append(m.letters, wave.Letter{From: m.position, To: to, Call: x.Work.Call, Inputs: x.Work.Inputs, Encoded: x.Work.Encoded})
+		if s.byPosition[to] != nil {
+			s.countLocal(m.letters[len(m.letters)-1])
+		}
+	}
+}
+
+// countLocal counts a letter that stays on this worker.
+func (s *sprint) countLocal(l wave.Letter) {
+	s.local++
+	s.localBytes += unsharedBytes(l.Inputs, s.lastLocal.Inputs) + unsharedBytes(l.Encoded, s.lastLocal.Encoded)
+	s.lastLocal = l
+	if s.localBytes > maxLocalBytes {
+		s.exitWith(wave.FullWave)
+	}
+}
+
+// unsharedBytes returns the size of the arguments that do not use the memory of the previous letter's arguments.
+// So a broadcast counts once.
+func unsharedBytes(arguments, previous [][]byte) (size int) {
+	for i, b := range arguments {
+		isShared := i < len(previous) && len(b) > 0 && len(b) == len(previous[i]) && &b[0] == &previous[i][0]
+		if !isShared {
+			size += len(b)
+		}
+	}
+	return size
+}
+
+// isLetter reports whether a wave.Letter and the patterns of its receiver say all that a subtask says. A false "no"
+// only costs time, but a false "yes" would ignore an option. So a test sets each field of the messages in turn.
+func (p *patterns) isLetter(x *api.Submit) bool {
+	return x.Work != nil && !hasOptions(x) && isPlainMessage(x.Work) && p.runsLikePart(x)
+}
+
+// runsLikePart reports whether a message needs the code and the worker of the parts, and no ID of its own.
+func (p *patterns) runsLikePart(x *api.Submit) bool {
+	for _, need := range x.Needs {
+		if !kinds.IsLevel(need) && !slices.Contains(p.part.Grants, need) {
+			return false
+		}
+	}
+	callsMethod, isInProgram := kinds.ReceiverOf(x.Work.Call) != "", p.part.Kind == string(kinds.Program)
+	hasSameCode := x.Kind == p.part.Kind && callsMethod == isInProgram
+	hasSameFiles := !isInProgram || x.Work.FileAttributes == p.partWork.FileAttributes
+	return hasSameCode && hasSameFiles && strings.HasPrefix(x.Id, p.loop)
+}
+
+func hasOptions(x *api.Submit) bool {
+	times := x.Timeout | x.Delay | x.Linger | x.Backoff | x.BackoffMax | x.Deadline | x.Within | x.At | x.Keep | x.Duration
+	numbers := x.RoomWait | x.RoomWaited | x.Memory | int64(x.Retries|x.Cpus) | int64(x.Priority|x.FailAfterLosses)
+	texts := len(x.Job) + len(x.Queue) + len(x.Key) + len(x.AfterWhen) + len(x.Trace) + len(x.ReuseJob) + len(x.Follows) + len(x.Step)
+	hasFlag := x.Wait || x.Detached || x.Awaited || x.ReportsWaits || x.Reuse || x.NoReceipt || x.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
+	hasPart := x.Unique != nil || x.Attached != nil || len(x.After)+len(x.Resources) > 0
+	return times|numbers != 0 || texts > 0 || hasFlag || hasPart
+}
+
+// isPlainMessage reports whether work consists of a call and its arguments.
+func isPlainMessage(w *api.Work) bool {
+	numbers := w.First | w.ReadAt | w.Repeat | uint64(w.DividedAfter)
+	texts := len(w.Source) + len(w.Engine) + len(w.DefaultEngine) + len(w.Handler) + len(w.Host)
+	data := len(w.Input) + len(w.Declared) + len(w.Purpose)
+	lists := len(w.Originals) + len(w.Args) + len(w.Files) + len(w.Argv) + len(w.Env) + len(w.Named) + len(w.Folders) + len(w.Exported)
+	hasFlag := w.Divisible || w.Automatic || w.Yielded || w.KeepFiles || w.KeepFailedFiles || w.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
+	hasPart := w.Set != nil || w.FoldPart != nil
+	hasMore := numbers != 0 || texts+data+lists > 0 || hasFlag || hasPart
+	return w.IsMessage && w.Call != "" && !hasMore
+}

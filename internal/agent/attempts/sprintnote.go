@@ -1,0 +1,69 @@
+package attempts
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/api"
+)
+
+// The journal of a loop wants the output of each call exactly once. So each call with text has a note.
+// Usually the answer of the wave brings it. If the leader has ended the sprint without that answer, the
+// reporting task does.
+
+const (
+	// maxNoteBytes limits the notes of one member in one wave. A journal keeps no more output than that.
+	maxNoteBytes = 2 << 20
+	// maxReportedNoteBytes limits the notes in a report, which must fit into an entry of the log.
+	maxReportedNoteBytes = 512 << 10
+	// maxNotedValue is one byte more than a journal keeps of a value, so the journal sees that it must cut.
+	maxNotedValue = 101
+)
+
+// notes has the encoded outcomes of the calls of one member in one wave.
+type notes struct {
+	list  [][]byte
+	bytes int
+	isCut bool // older ones are missing
+}
+
+func hasText(o *api.Outcome) bool {
+	return len(o.GetStdout())+len(o.GetStderr())+len(o.GetNotice())+len(o.GetDiscarded()) > 0
+}
+
+// add adds the outcome of a call, which can be nil, if the journal wants a part of it.
+func (n *notes) add(o *api.Outcome, withValue bool) {
+	withValue = withValue && len(o.GetValue())+len(o.GetValueShown()) > 0
+	if !withValue && !hasText(o) {
+		return
+	}
+	note := &api.Outcome{Stdout: o.Stdout, StdoutCut: o.StdoutCut, Stderr: o.Stderr, StderrCut: o.StderrCut, Notice: o.Notice, Discarded: o.Discarded}
+	if withValue {
+		note.Value, note.ValueShown = o.Value[:min(len(o.Value), maxNotedValue)], o.ValueShown[:min(len(o.ValueShown), maxNotedValue)]
+	}
+	encoded := encodeNote(note)
+	n.list, n.bytes = append(n.list, encoded), n.bytes+len(encoded)
+	n.limit(maxNoteBytes)
+}
+
+// limit drops the oldest notes beyond a size, but never the newest.
+func (n *notes) limit(bytes int) {
+	for n.bytes > bytes && len(n.list) > 1 {
+		n.bytes -= len(n.list[0])
+		n.list[0] = nil
+		n.list, n.isCut = n.list[1:], true
+	}
+}
+
+// all returns the notes. If some are missing, the first one says so.
+func (n *notes) all() [][]byte {
+	if !n.isCut {
+		return n.list
+	}
+	gap := &api.Outcome{Stderr: []byte("farm: the output of earlier messages in this round is missing\n")}
+	return append([][]byte{encodeNote(gap)}, n.list...)
+}
+
+func encodeNote(o *api.Outcome) []byte {
+	encoded, _ := proto.Marshal(o) // its strings come from reports, so they are valid
+	return encoded
+}

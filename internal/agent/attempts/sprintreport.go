@@ -1,0 +1,174 @@
+package attempts
+
+import (
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/api"
+	"farm/internal/chunk"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/wave"
+)
+
+// The task that reports a sprint runs no code. It sends the report of the member's last part, and adds two things
+// from all calls of that round: their vote, and the subtasks that no wave has delivered. If a call has failed,
+// the task sends the report of that call instead.
+//
+// The leader can end a sprint during a long call. The reporting task then waits for the rest of the wave, and
+// stands in for the call: it counts as started, and its cancellation stops the call.
+
+// ReportsSprint reports whether the attempt only waits for the arguments of its messages, see StartReport.
+func (a *Attempt) ReportsSprint() bool { return a.reports != 0 }
+
+// awaitCalls follows the arrival of a reporting task.
+func (t *Tracker) awaitCalls(a *Attempt) {
+	m := a.Namespace.sprinter
+	if m == nil || m.call == nil {
+		return
+	}
+	m.reporter = a
+	if m.call.State == Running {
+		t.showCall(m)
+	}
+}
+
+// showCall tells the leader that the reporting task of a member has started, because a call runs for it.
+func (t *Tracker) showCall(m *member) {
+	if a := m.reporter; a != nil && a.State == Waiting && !a.standsIn {
+		a.standsIn = true
+		t.out.Started(a.Ref())
+	}
+}
+
+// stopCalls follows the cancellation of a waiting task. It reports whether the task stands for calls.
+func (t *Tracker) stopCalls(a *Attempt) bool {
+	if a.reports == 0 {
+		return false
+	}
+	m := a.Namespace.sprinter
+	if m == nil || m.reporter != a || m.call == nil {
+		return false
+	}
+	t.followCancellation(m)
+	return true
+}
+
+func (m *member) isCancelled() bool {
+	return m.reporter != nil && m.reporter.State == Waiting && m.reporter.stopped
+}
+
+// followCancellation ends the call of a member whose reporting task is cancelled.
+func (t *Tracker) followCancellation(m *member) {
+	switch {
+	case m == nil || !m.isCancelled():
+	case m.call.State == Running:
+		m.call.execution.Cancel()
+	default:
+		t.Return(m.reporter)
+		t.dropMember(m, "a task of the namespace was cancelled")
+	}
+}
+
+// admitReport is admit for a task that reports a sprint.
+func (t *Tracker) admitReport(a *Attempt) bool {
+	m := a.Namespace.sprinter
+	cause := t.whyLost(a)
+	switch {
+	case m != nil && m.isReportedBy(a) && m.failed: // the failure has lost the draft, but a loss would hide the error
+		t.endUnrun(a, t.takeReport(a))
+	case cause != "":
+		t.endUnrun(a, lostReport(cause))
+	case m == nil || !m.isReportedBy(a):
+		t.endUnrun(a, lostReport("the worker has not heard the end of the sprint"))
+	case len(m.sent) > wave.MaxUndelivered:
+		t.endUnrun(a, tooManyMessages(len(m.sent)))
+	case sizeOfSubtasks(m.sent) > taskopts.MaxSubmissionBytes:
+		return true
+	default:
+		t.endUnrun(a, t.takeReport(a))
+	}
+	if m != nil && m.ns.sprinter == m {
+		t.loseMember(m, "the sprint could not be reported")
+	}
+	return false
+}
+
+func (m *member) isReportedBy(a *Attempt) bool {
+	s := m.sprint
+	return s.ended && s.number == a.reports && s.at.Round == a.Assign.Step.Round
+}
+
+func lostReport(cause string) Report {
+	return Report{Complete: &api.Complete{Ending: api.Ending_DRAFT_LOST, Cause: cause}}
+}
+
+// tooManyMessages returns a loss that makes the loop run ordinary rounds for a while.
+func tooManyMessages(count int) Report {
+	r := lostReport(fmt.Sprintf("it has sent %d messages", count))
+	r.Oversized = true
+	return r
+}
+
+func sizeOfSubtasks(list []*api.Submit) (size int) {
+	for _, x := range list {
+		size += proto.Size(x)
+	}
+	return size
+}
+
+// takeReport returns the report of a reporting task, and takes its namespace out of the sprint.
+func (t *Tracker) takeReport(a *Attempt) Report {
+	m := a.Namespace.sprinter
+	m.joinFiles()
+	r := m.report
+	m.report = Report{}
+	t.leaveSprint(m)
+	r.Usage = &api.Usage{Cpu: m.usage.Cpu, PeakMemory: m.usage.PeakMemory}
+	if m.sprint.unheard {
+		m.notes.limit(maxReportedNoteBytes)
+		r.Notes = m.notes.all()
+	}
+	if !m.failed {
+		r.Submits, r.VotesToStop = m.sent, m.voted
+		a.keepKeeper(&r)
+	}
+	a.sign(&r)
+	return r
+}
+
+// AttachFunc moves the arguments of the largest messages into chunks, until the subtasks have at most so
+// many bytes, or no arguments are left.
+type AttachFunc func(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
+
+// StartReport is Start for an attempt from Next that ReportsSprint. Its messages are too large for a report.
+// The caller must pass the result of complete to Finish. That function can take long, and needs no tracker.
+func (t *Tracker) StartReport(a *Attempt, attach AttachFunc, now time.Time) (complete func() Report) {
+	t.Start(a, unstoppable{}, now)
+	r := t.takeReport(a)
+	return func() Report {
+		room := taskopts.MaxSubmissionBytes
+		if len(r.Submits) > taskopts.MaxMessages { // so many IDs can fill the usual room, and small arguments are not worth a chunk
+			room *= 2
+		}
+		chunks, err := attach(r.Submits, room)
+		if err == nil && sizeOfSubtasks(r.Submits) <= wave.MaxUndeliveredBytes {
+			r.Chunks = append(r.Chunks, chunks...)
+			return r
+		}
+		r.release()
+		loss := tooManyMessages(len(r.Submits))
+		if err != nil {
+			loss.Cause += ": " + err.Error()
+		}
+		loss.Task, loss.Attempt, loss.Epoch, loss.Base = r.Task, r.Attempt, r.Epoch, r.Base
+		return loss
+	}
+}
+
+// unstoppable is an execution that ends soon by itself.
+type unstoppable struct{}
+
+func (unstoppable) Cancel()  {}
+func (unstoppable) Discard() {}

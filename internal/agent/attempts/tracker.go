@@ -1,0 +1,363 @@
+package attempts
+
+import (
+	"cmp"
+	"container/list"
+	"maps"
+	"slices"
+	"time"
+
+	"farm/internal/api"
+	"farm/internal/api/bulk"
+	"farm/internal/work/wave"
+)
+
+// MaxNameBytes is the greatest size of the names of all attempts, in bytes. The first
+// message of a stream contains each name up to twice and must fit into api.MaxMessage. The
+// worker returns further attempts.
+const MaxNameBytes = 3 << 20
+
+// Outbox takes the messages to the leader, like leaderstream.Outbox.
+type Outbox interface {
+	Started(*api.AttemptRef)
+	Report(*api.Complete)
+	ReportSoon(*api.Complete) // for reports that can wait for others
+	Return(*api.AttemptRef)
+	Forgot(namespace string)
+	Checkpoint(*api.CheckpointRequest)
+	Answer(encoded wave.Encoding) // a wave.Answer
+}
+
+// Tracker records the attempts of a worker. Create it with New.
+type Tracker struct {
+	Draining    bool   // return all further attempts, except for those that continue a draft
+	DropsDrafts bool   // with Draining: return those too
+	NoChunks    bool   // return attempts in namespaces with large values, because the worker cannot read them
+	Returned    uint64 // number of returned attempts
+	MemoryBytes int64  // estimated memory of all namespaces, in bytes
+	LoadedBytes int64  // the same without the large variables that only the farm has
+	Awaited     int64  // bytes for which an attempt waits until the drafts are stored
+	Limits      DraftLimits
+	Booked      BookedUse // as last measured
+
+	out         Outbox
+	slots       int
+	now         time.Time // time of the current step
+	attempts    map[Key]*Attempt
+	nameBytes   int
+	position    uint64 // position of the last arrival or report
+	lanes       lanes  // for the ordinary slots
+	pools       []*Pool
+	held        int  // reports since the last one that could not wait
+	hasNewWork  bool // an attempt has arrived since then
+	jobSpecs    jobSpecCache
+	groups      groupSlots
+	uploads     [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
+	namespaces  map[string]*CachedNamespace
+	recent      list.List // of *Namespace, the most recently used one first
+	fetches     []*CachedNamespace
+	lastContent uint64
+	calls       []*CheckpointCall // in the order of their numbers
+	lastCall    uint64            // number of the newest one
+	reads       reads
+	sprints     sprints
+
+	drafts  draftMemory
+	rounds  map[string]*roundSize // of loops with stretches, by their first namespaces
+	askedAt time.Time             // see TakeIdleDrafts
+
+}
+
+// New returns a tracker for a worker with the given number of slots.
+func New(out Outbox, slots int) *Tracker {
+	t := &Tracker{out: out, slots: slots, attempts: map[Key]*Attempt{}, namespaces: map[string]*CachedNamespace{}}
+	t.sprints.byNumber = map[uint64]*sprint{}
+	return t
+}
+
+// ---- a new stream ----
+
+// FillHello adds the attempts to the first message of a stream.
+func (t *Tracker) FillHello(h *api.Hello) {
+	t.sprints.stream++
+	t.sprints.pieces = wave.Joiner{}
+	for _, a := range t.Attempts() {
+		h.Holds = append(h.Holds, a.Ref())
+		if a.State != Waiting || a.standsIn {
+			h.Began = append(h.Began, a.Ref())
+		}
+	}
+}
+
+// Resume repeats all messages that the previous leader may not have received.
+func (t *Tracker) Resume() {
+	list := t.Attempts()
+	for _, a := range list {
+		a.sent = false
+	}
+	for _, a := range list {
+		switch {
+		case a.State == Reported:
+			t.sendReport(a)
+		case a.State == Running, a.standsIn:
+			t.out.Started(a.Ref())
+		}
+	}
+	for _, c := range t.calls {
+		t.out.Checkpoint(c.Request)
+	}
+}
+
+// Attempts returns all attempts that the leader knows. Reported ones are in the order of their reports.
+func (t *Tracker) Attempts() []*Attempt {
+	return slices.SortedFunc(maps.Values(t.attempts), comparePositions)
+}
+
+// attemptsAndCalls is like Attempts, and includes the calls of sprints.
+func (t *Tracker) attemptsAndCalls() []*Attempt {
+	list := slices.AppendSeq(slices.Collect(maps.Values(t.attempts)), t.sprints.all())
+	slices.SortFunc(list, comparePositions)
+	return list
+}
+
+func comparePositions(a, b *Attempt) int { return cmp.Compare(a.position, b.position) }
+
+// Count returns the number of attempts in a state, including the calls of sprints.
+func (t *Tracker) Count(s Phase) (n int) {
+	for _, a := range t.attempts {
+		if a.State == s {
+			n++
+		}
+	}
+	for a := range t.sprints.all() {
+		if a.State == s {
+			n++
+		}
+	}
+	return n
+}
+
+// Len returns the number of attempts in all phases, including the calls of sprints.
+func (t *Tracker) Len() int { return len(t.attempts) + t.sprints.calls }
+
+// ---- instructions of the leader ----
+
+// Handle carries out an instruction. It returns false if the program of a job is missing, or if a batch
+// is invalid. Then the worker needs a new stream, on which the leader sends the program again.
+func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
+	t.now = now
+	switch do := i.Do.(type) {
+	case *api.Instruction_Assign:
+		if do.Assign.Read == 0 {
+			return t.assign(do.Assign)
+		}
+		t.assignRead(do.Assign)
+	case *api.Instruction_Piece:
+		return t.receivePiece(do.Piece)
+	case *api.Instruction_EndRead:
+		t.endRead(t.reads.byNumber[do.EndRead])
+	case *api.Instruction_Settled:
+		t.settle(t.attempts[keyOf(do.Settled)], do.Settled.GetVersion())
+	case *api.Instruction_Voided:
+		t.void(t.attempts[keyOf(do.Voided)])
+	case *api.Instruction_Stop:
+		t.stop(t.attempts[keyOf(do.Stop)])
+	case *api.Instruction_Missing:
+		t.repeatReport(t.attempts[keyOf(do.Missing)])
+	case *api.Instruction_Checkpoint:
+		t.answerCall(do.Checkpoint)
+	case *api.Instruction_DroppedDraft:
+		t.dropDraft(do.DroppedDraft)
+	case *api.Instruction_Forget:
+		if ns := t.namespaces[do.Forget]; ns != nil {
+			t.discardAttempts(ns)
+			t.removeNamespace(ns)
+		}
+	}
+	return true
+}
+
+func (t *Tracker) assign(in *api.Assign) bool {
+	t.groups.complete(in.Step)
+	if in.Spec != nil {
+		t.jobSpecs.put(in.Job, in.Spec)
+	}
+	a := &Attempt{Key: Key{in.Task, in.Attempt}, Assign: in, Work: &api.Work{}, Arrived: t.now, queuedAt: t.now, position: t.nextPosition()}
+	if t.attempts[a.Key] != nil {
+		return true // a new leader repeats assignments
+	}
+	t.attempts[a.Key] = a
+	t.hasNewWork = true
+	a.inStep, a.stretchPlace = in.Step != nil, stretchPlaceOf(in)
+	a.mayRepeat = a.InStretch() || in.Step.GetMayRepeat()
+	t.nameBytes += a.nameBytes()
+	if bulk.Unmarshal(in.Work, a.Work) != nil {
+		a.Work = nil // the attempt will fail when its turn comes
+	}
+	a.Pooled = in.Slots > 0 && in.Namespace != ""
+	t.lanes.arrive(a)
+	if in.Namespace != "" && !t.placeInNamespace(a) {
+		t.Return(a)
+		t.out.Forgot(in.Namespace)
+		return true
+	}
+	if in.Job != "" && a.Work.GetHandler() == "" {
+		a.JobSpec = t.jobSpecs.get(in.Job)
+		if a.JobSpec == nil {
+			t.Return(a)
+			return false
+		}
+	}
+	a.pinned = a.Work.GetReadAt() != 0
+	if in.Shared != nil && in.Shared.Follows == nil {
+		a.receiveShared(in.Shared)
+	}
+	switch {
+	case t.Draining && !t.staysInDrain(a), t.nameBytes > MaxNameBytes:
+		t.Return(a)
+	case in.Shared.GetFollows() != nil:
+		t.follow(a, t.attempts[keyOf(in.Shared.Follows)])
+	case a.Namespace == nil:
+		t.pushNew(t.queueFor(a), candidate{attempt: a})
+	case a.reports != 0:
+		t.awaitCalls(a)
+		t.enqueue(a.Namespace)
+	default:
+		t.enqueue(a.Namespace)
+	}
+	return true
+}
+
+func (t *Tracker) nextPosition() uint64 {
+	t.position++
+	return t.position
+}
+
+// settle removes an attempt whose report the leader has accepted.
+//
+// The leader can treat a reported success as a failure. Then version, which is the version
+// of the namespace plus 1, shows that the namespace did not change. If no later attempt has
+// used the changes, they are undone here. Otherwise the leader refuses the reports of the
+// later attempts and loads the namespace again.
+func (t *Tracker) settle(a *Attempt, version uint64) {
+	if a == nil || a.State != Reported {
+		return
+	}
+	t.remove(a)
+	ns := a.Namespace
+	if ns == nil {
+		return
+	}
+	if a.report.Removes && ns.blockedBy == a {
+		t.forget(ns)
+		return
+	}
+	if i := slices.Index(ns.unsettled, a); i >= 0 {
+		if a.undo != nil && version == a.Base+1 && ns.running == nil && i == len(ns.unsettled)-1 {
+			t.undoFrom(ns, i)
+		} else {
+			ns.unsettled = slices.Delete(ns.unsettled, i, i+1)
+		}
+	}
+	if ns.blockedBy == a {
+		ns.blockedBy = nil
+	}
+	if len(ns.unsettled) == 0 && version == ns.Version+1 {
+		t.followCommit(ns)
+	}
+	t.enqueue(ns)
+}
+
+// forget drops a namespace whose content is void: the leader has answered a report that removes it,
+// or has dropped its draft. The waiting attempts build on that content, so they go back. That is also
+// right if the leader has treated the removal as a failure.
+func (t *Tracker) forget(ns *CachedNamespace) {
+	t.returnQueue(ns)
+	t.discardAttempts(ns)
+	t.removeNamespace(ns)
+	t.out.Forgot(ns.Name)
+}
+
+// void removes an attempt that is no longer wanted or whose report the leader has refused.
+func (t *Tracker) void(a *Attempt) {
+	switch {
+	case a == nil:
+		return
+	case a.State == Running:
+		t.discard(a)
+	case a.State == Reported && a.InStretch():
+		t.voidInDraft(a)
+	case a.State == Reported && a.Namespace != nil:
+		t.undoReported(a)
+	}
+	t.remove(a)
+}
+
+// discard stops a running attempt. The worker will not report it.
+func (t *Tracker) discard(a *Attempt) {
+	if a != nil && a.State == Running {
+		t.remove(a)
+		a.execution.Discard()
+	}
+}
+
+// DiscardRunning stops all running attempts. The worker will not report them.
+func (t *Tracker) DiscardRunning() {
+	for _, a := range t.attemptsAndCalls() {
+		t.discard(a)
+	}
+}
+
+// stop stops a running attempt, or returns one that has not started.
+func (t *Tracker) stop(a *Attempt) {
+	if a == nil {
+		return
+	}
+	a.stopped = true
+	switch a.State {
+	case Waiting:
+		if !t.stopCalls(a) {
+			t.Return(a)
+		}
+	case Running:
+		a.execution.Cancel()
+	default:
+	}
+}
+
+// Return gives an attempt back to the leader. The return of a call loses its sprint.
+func (t *Tracker) Return(a *Attempt) {
+	t.remove(a)
+	if a.InSprint {
+		return
+	}
+	t.Returned++
+	t.out.Return(a.Ref())
+}
+
+// remove removes an attempt about which the worker sends nothing more.
+func (t *Tracker) remove(a *Attempt) {
+	if ns := a.Namespace; ns != nil && a.State == Waiting {
+		if i := slices.Index(ns.queue, a); i >= 0 {
+			ns.queue = slices.Delete(ns.queue, i, i+1)
+		}
+	}
+	if a.State == Reported {
+		t.passOn(a)
+	} else if next := a.takeFollower(); next != nil {
+		t.Return(next)
+	}
+	a.State = Removed
+	t.removeCall(a)
+	if a.storeBytes > 0 {
+		t.endStore(a)
+	}
+	t.endCalls(a)
+	a.report.release()
+	a.report.Changes = ItemDelta{}
+	if t.attempts[a.Key] == a {
+		delete(t.attempts, a.Key)
+		t.nameBytes -= a.nameBytes()
+		t.lanes.leave(a)
+	}
+}

@@ -1,0 +1,377 @@
+package leaderstream
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/api"
+	"farm/internal/work/wave"
+)
+
+const (
+	batchBytes = 1 << 20 // bytes of reports that one message contains before the next one begins
+
+	// maxOutputBytes limits the output that waits for the stream. Further output is
+	// dropped, so that attempts never wait for the leader.
+	maxOutputBytes = 1 << 20
+	elementBytes   = 128                  // estimated bytes of the small fields of an element
+	sendDelay      = 8 * time.Millisecond // time that messages without urgency wait for others
+	// A message with reports waits for up to maxDelays times sendDelay. That is less than the work
+	// which a worker gets in advance. Otherwise each short command would cost a log entry.
+	maxDelays = 6
+	// Less output than delayedOutputBytes is not urgent. Its message would take the waiting reports along.
+	delayedOutputBytes = 16 << 10
+)
+
+// Outbox collects messages for the leader. It needs no limit for reports and returns,
+// because the leader limits the number of attempts. For output, see maxOutputBytes. When a
+// stream ends, the outbox drops its content: the worker still knows it and sends it again
+// on the next stream. The methods are safe for concurrent use.
+type Outbox struct {
+	mu           sync.Mutex
+	open         bool            // a stream exists
+	helloPending bool            // the Hello of the next stream was created, but the leader has not confirmed it
+	next         *api.FromWorker // the next message
+	reports      []*api.Complete // reports for the next messages
+	outputBytes  int             // bytes of output in next
+	wake         chan struct{}   // contains a token if there is something to send
+	delayed      bool            // something waits for sendDelay
+	timer        *time.Timer     // for sendDelay; see timerRunning
+	timerRunning bool
+	delays       int // times that sendDelay has passed for the next message
+
+	checkpoints []*api.CheckpointRequest // requests for the next messages
+	pieces      []*api.WavePiece         // of answers in sprints, for the next messages
+}
+
+// NewOutbox returns a closed outbox. It drops all messages until Open.
+func NewOutbox() *Outbox {
+	return &Outbox{next: &api.FromWorker{}, wake: make(chan struct{}, 1)}
+}
+
+// BeginHello must be called before the worker collects the state for a Hello, while that
+// state cannot change.
+func (o *Outbox) BeginHello() {
+	o.reset()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.helloPending = true
+}
+
+// Open opens the outbox. Call it when the leader has confirmed the Hello. Returns that were
+// added since BeginHello are sent first.
+func (o *Outbox) Open() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.open, o.helloPending = true, false
+	if len(o.next.Returns) > 0 || len(o.next.Forgot) > 0 {
+		o.signal()
+	}
+}
+
+// Close closes the outbox until the next stream.
+func (o *Outbox) Close() { o.reset() }
+
+func (o *Outbox) reset() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.open, o.helloPending, o.next, o.reports, o.outputBytes, o.delayed = false, false, &api.FromWorker{}, nil, 0, false
+	o.checkpoints, o.pieces = nil, nil
+	o.delays = 0
+	select {
+	case <-o.wake:
+	default:
+	}
+}
+
+// Add lets put add something to the next message, if a stream is open.
+func (o *Outbox) Add(put func(m *api.FromWorker)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open {
+		put(o.next)
+		o.signal()
+	}
+}
+
+// Use adds the use of the worker to the next message, without causing one.
+func (o *Outbox) Use(u *api.Use) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open {
+		o.next.Use = u
+	}
+}
+
+// Return tells the leader that the worker gives back an attempt. If a Hello that still
+// contains the attempt is on its way, the return follows it. Otherwise the leader would
+// wait for the attempt forever.
+func (o *Outbox) Return(a *api.AttemptRef) {
+	o.addDuringHello(func(m *api.FromWorker) { m.Returns = append(m.Returns, a) })
+}
+
+// Forgot tells the leader that the worker no longer holds a namespace. Like Return, it also
+// corrects a Hello that is on its way.
+func (o *Outbox) Forgot(namespace string) {
+	o.addDuringHello(func(m *api.FromWorker) { m.Forgot = append(m.Forgot, namespace) })
+}
+
+func (o *Outbox) addDuringHello(put func(m *api.FromWorker)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open || o.helloPending {
+		put(o.next)
+	}
+	if o.open {
+		o.signal()
+	}
+}
+
+func (o *Outbox) signal() {
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+// signalSoon sends the waiting messages after sendDelay, unless they are sent earlier. In
+// that case the timer continues to run, because stopping and starting it each time costs
+// more than an unnecessary wake-up.
+func (o *Outbox) signalSoon() {
+	o.delayed = true
+	switch {
+	case o.timerRunning:
+		return
+	case o.timer == nil:
+		o.timer = time.AfterFunc(sendDelay, o.delayOver)
+	default:
+		o.timer.Reset(sendDelay)
+	}
+	o.timerRunning = true
+}
+
+func (o *Outbox) delayOver() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.timerRunning = false
+	if !o.delayed {
+		return
+	}
+	o.delays++
+	if len(o.reports) > 0 && o.delays < maxDelays {
+		o.signalSoon()
+		return
+	}
+	o.signal()
+}
+
+// Started tells the leader that an attempt has started. The message is not urgent. Most
+// attempts end before it is sent, and then it is omitted.
+func (o *Outbox) Started(a *api.AttemptRef) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open {
+		o.next.Began = append(o.next.Began, a)
+		o.signalSoon()
+	}
+}
+
+// Report adds the report of an attempt.
+func (o *Outbox) Report(c *api.Complete) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open {
+		o.reports = append(o.reports, c)
+		o.signal()
+	}
+}
+
+// ReportSoon is like Report, but can wait for other messages. Use it if the worker has
+// other work until the leader answers. Then one message can contain several reports.
+func (o *Outbox) ReportSoon(c *api.Complete) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open {
+		o.reports = append(o.reports, c)
+		o.signalSoon()
+	}
+}
+
+// Checkpoint adds a request to save or load a checkpoint.
+func (o *Outbox) Checkpoint(q *api.CheckpointRequest) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.open {
+		o.checkpoints = append(o.checkpoints, q)
+		o.signal()
+	}
+}
+
+// Answer adds an encoded wave.Answer. A large one takes many messages, and everything else can pass between them.
+func (o *Outbox) Answer(encoded wave.Encoding) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.open {
+		return
+	}
+	for data, rest := range wave.Pieces(encoded) {
+		o.pieces = append(o.pieces, &api.WavePiece{Data: data, Rest: rest})
+	}
+	o.signal()
+}
+
+// Withdraw removes a request that was not sent yet.
+func (o *Outbox) Withdraw(q *api.CheckpointRequest) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.checkpoints = slices.DeleteFunc(o.checkpoints, func(x *api.CheckpointRequest) bool { return x == q })
+}
+
+// Output adds output of an attempt, or drops it if too much is waiting.
+func (o *Outbox) Output(p *api.Output) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.open || o.outputBytes+len(p.Data) > maxOutputBytes {
+		return
+	}
+	o.outputBytes += len(p.Data) + elementBytes
+	o.next.Outputs = append(o.next.Outputs, p)
+	if o.outputBytes < delayedOutputBytes {
+		o.signalSoon()
+		return
+	}
+	o.signal()
+}
+
+// Progress adds the progress of an attempt and replaces an older one.
+func (o *Outbox) Progress(p *api.Progress) {
+	o.Add(func(m *api.FromWorker) {
+		for _, q := range m.Progress {
+			if q.Task == p.Task && q.Attempt == p.Attempt {
+				q.Done, q.Total, q.Message = p.Done, p.Total, p.Message
+				return
+			}
+		}
+		m.Progress = append(m.Progress, p)
+	})
+}
+
+// take returns the next message and reports whether more messages are waiting.
+func (o *Outbox) take() (m *api.FromWorker, more bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m = o.next
+	o.next, o.outputBytes, o.delayed = &api.FromWorker{}, 0, false
+	o.delays = 0
+	o.removeFinished(m)
+	n, size := 0, 0
+	for n < len(o.reports) && size < batchBytes {
+		size += reportSize(o.reports[n])
+		n++
+	}
+	m.Completes = o.reports[:n:n]
+	o.reports = o.reports[n:]
+	if len(o.reports) == 0 {
+		o.reports = nil
+	}
+	for n = 0; n < len(o.checkpoints) && size < batchBytes; n++ {
+		size += proto.Size(o.checkpoints[n])
+		m.Checkpoints = append(m.Checkpoints, o.checkpoints[n])
+	}
+	o.checkpoints = slices.Delete(o.checkpoints, 0, n)
+	if len(o.pieces) > 0 && size < batchBytes { // only one, because the codec then sends it without a copy
+		m.Pieces = []*api.WavePiece{o.pieces[0]}
+		o.pieces = slices.Delete(o.pieces, 0, 1)
+	}
+	if len(o.reports)+len(o.checkpoints)+len(o.pieces) == 0 {
+		return m, false
+	}
+	o.signal()
+	return m, true
+}
+
+// removeFinished removes the start of attempts whose reports are also waiting. The report
+// implies the start.
+func (o *Outbox) removeFinished(m *api.FromWorker) {
+	if len(m.Began) == 0 || len(o.reports) == 0 {
+		return
+	}
+	type key struct {
+		task    string
+		attempt uint32
+	}
+	over := make(map[key]bool, len(o.reports))
+	for _, c := range o.reports {
+		over[key{c.Task, c.Attempt}] = true
+	}
+	m.Began = slices.DeleteFunc(m.Began, func(r *api.AttemptRef) bool { return over[key{r.Task, r.Attempt}] })
+}
+
+// reportSize estimates the size of a report in a message.
+func reportSize(c *api.Complete) int {
+	n := elementBytes + len(c.Bundle) + len(c.Files.GetHashes())
+	for _, it := range c.Put {
+		n += len(it.Key) + len(it.Value) + 8
+	}
+	for _, k := range c.Delete {
+		n += len(k) + 4
+	}
+	if len(c.Timers)+len(c.Replies)+len(c.Misfits) > 0 {
+		n += proto.Size(&api.Complete{Timers: c.Timers, Replies: c.Replies, Misfits: c.Misfits})
+	}
+	for _, note := range c.Notes {
+		n += len(note) + 4
+	}
+	for _, s := range c.Submits {
+		n += proto.Size(s) + 4
+	}
+	if c.Access != nil {
+		n += proto.Size(c.Access)
+	}
+	return n + OutcomeSize(c.Outcome)
+}
+
+// OutcomeSize estimates the size of an outcome in a message.
+func OutcomeSize(out *api.Outcome) int {
+	if out == nil {
+		return 0
+	}
+	n := elementBytes + len(out.Value) + len(out.Type) + len(out.Stdout) + len(out.Stderr) + len(out.ValueShown) + len(out.ValueMissing)
+	n += len(out.StdoutEnd) + len(out.StderrEnd)
+	for _, r := range out.Results {
+		n += len(r) + 4
+	}
+	for _, r := range out.Encoded {
+		n += len(r) + 4
+	}
+	for _, r := range out.Exact {
+		n += len(r) + 4
+	}
+	for _, m := range out.Missing {
+		n += len(m.GetError().GetMessage()) + elementBytes
+	}
+	if e := out.Error; e != nil {
+		n += len(e.Message) + len(e.Kind)
+		for _, s := range e.Stack {
+			n += len(s) + 4
+		}
+	}
+	return n
+}
+
+// flush sends the waiting messages now, even if there are none.
+func (o *Outbox) flush() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.signal()
+}
+
+// empty reports whether nothing is waiting.
+func (o *Outbox) empty() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.reports) == 0 && len(o.wake) == 0
+}

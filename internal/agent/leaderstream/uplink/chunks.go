@@ -1,0 +1,30 @@
+package uplink
+
+import (
+	"context"
+	"errors"
+
+	"farm/internal/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+)
+
+var errNoLeader = errors.New("the worker has not found the leader yet")
+
+// Put uploads the chunks that the farm lacks.
+func (l *Link) Put(ctx context.Context, worker string, chunks []chunk.Chunk) error {
+	r := l.leader.Load()
+	if r == nil {
+		return errNoLeader
+	}
+	return transfer.Upload(l.outgoing(ctx, r.cluster), api.NewPartsClient(r), worker, chunks)
+}
+
+// Get calls have for each of the chunks that the farm has and gives to this worker.
+func (l *Link) Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	r := l.leader.Load()
+	if r == nil {
+		return errNoLeader
+	}
+	return transfer.Download(l.outgoing(ctx, r.cluster), api.NewPartsClient(r), hashes, have)
+}

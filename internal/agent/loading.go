@@ -1,0 +1,211 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+)
+
+// An attempt is crowded if it lacks only memory that other attempts will free. Its task then tries again without a
+// limit. Three rules keep such tasks from waiting for each other for ever:
+//
+//   - An attempt loads all variables that it asks for, or none.
+//   - After a refusal it loads alone, so of several attempts that each fit, one succeeds.
+//   - Nobody waits for the memory of an attempt that has been refused itself.
+
+// loads coordinates the attempts that fetch large variables.
+type loads struct {
+	turn     sync.RWMutex // held during each load, exclusively after a refusal; it comes before Agent.mu
+	arriving atomic.Int64 // bytes that unfinished loads have received
+}
+
+// loadError is a lack of memory that no other load has caused.
+type loadError struct {
+	error
+	crowded bool
+}
+
+func (e loadError) Unwrap() error { return e.error }
+
+// IsCrowded reports whether err is a lack of memory that ends with the attempts of other namespaces. own can be nil.
+// The caller must not hold the lock.
+func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
+	if refused, ok := errors.AsType[loadError](err); ok {
+		return refused.crowded
+	}
+	e, ok := errors.AsType[*headroom.Error](err)
+	if !ok {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.loads.arriving.Load()+g.tracker.BusyBytes(own) > e.Missing
+}
+
+// SetLacksMemory records whether an attempt has been refused memory. The caller must not hold the lock.
+func (g *Agent) SetLacksMemory(a *attempts.Attempt, lacks bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	a.LacksMemory = lacks
+}
+
+// FetchItems fetches the rest of large variables for a running attempt. It repeats failed transfers until ctx ends or
+// stop returns true. It returns an error only then, or at once for a lost chunk or a lack of memory.
+// A read repeats no transfer, and gets ErrReadAgain.
+// The caller must not hold the lock.
+func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) error {
+	entry, err := g.beforeFetch(a, items, stop)
+	defer entry.afterFetch()
+	if err != nil {
+		return err
+	}
+	l := load{agent: g, attempt: a, items: map[string]*attempts.LargeItem{}, stop: stop}
+	for key, x := range items {
+		if x.Chunks() == nil {
+			l.items[key] = x
+			l.bytes += int64(x.Size())
+		}
+	}
+	if len(l.items) == 0 {
+		return nil
+	}
+	for delay := TransferDelayMin; ; {
+		err := l.besideOthers(ctx)
+		if headroom.IsRefusal(err) {
+			err = l.alone(ctx, err)
+		}
+		if a.InStretch() && headroom.IsRefusal(err) && l.awaitRoom(ctx, err, &delay) {
+			continue
+		}
+		if err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || stop() {
+			return err
+		}
+		if a.IsRead() {
+			return fmt.Errorf("%w: %w", ErrReadAgain, err)
+		}
+		g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", a.Namespace.Name, "error", err, "retry_in", delay)
+		if !WaitAndDouble(ctx, &delay) {
+			return ctx.Err()
+		}
+	}
+}
+
+// load is the work of one call of FetchItems.
+type load struct {
+	agent   *Agent
+	attempt *attempts.Attempt
+	items   map[string]*attempts.LargeItem
+	bytes   int64 // size of all items
+	stop    func() bool
+}
+
+// besideOthers is the first try. It transfers nothing if the items will probably not fit.
+func (l load) besideOthers(ctx context.Context) error {
+	l.agent.loads.turn.RLock()
+	defer l.agent.loads.turn.RUnlock()
+	if err := headroom.Check(l.bytes / 2); err != nil { // the check demands twice the size
+		return err
+	}
+	return l.fetch(ctx)
+}
+
+// alone waits for all other loads. Then it tries again, unless the attempt is crowded.
+func (l load) alone(ctx context.Context, refusal error) error {
+	g, ns := l.agent, l.attempt.Namespace
+	g.SetLacksMemory(l.attempt, true)
+	g.loads.turn.Lock()
+	defer g.loads.turn.Unlock()
+	if g.IsCrowded(ns, refusal) {
+		return loadError{error: refusal, crowded: true}
+	}
+	err := l.fetch(ctx)
+	if headroom.IsRefusal(err) {
+		return loadError{error: err, crowded: g.IsCrowded(ns, err)}
+	}
+	g.SetLacksMemory(l.attempt, false)
+	return err
+}
+
+// awaitRoom follows the refusal of an attempt in a stretch, which cannot start again without a loss.
+// It empties the cache, and reports whether another try can succeed.
+func (l load) awaitRoom(ctx context.Context, refusal error, delay *time.Duration) bool {
+	g := l.agent
+	g.mu.Lock()
+	before := g.tracker.MemoryBytes
+	g.tracker.MakeRoom(0)
+	hasFreed := g.tracker.MemoryBytes < before
+	g.mu.Unlock()
+	mayFit := hasFreed || g.IsCrowded(l.attempt.Namespace, refusal)
+	if !mayFit || l.stop() || !WaitAndDouble(ctx, delay) {
+		return false
+	}
+	g.SetLacksMemory(l.attempt, false)
+	return true
+}
+
+// fetch gives all items their chunks, or none.
+func (l load) fetch(ctx context.Context) error {
+	var received int64
+	defer func() { l.agent.loads.arriving.Add(-received) }()
+	count := func(bytes int64) {
+		received += bytes
+		l.agent.loads.arriving.Add(bytes)
+	}
+	fetched := map[string][]chunk.Chunk{}
+	laterBytes := l.bytes
+	for _, key := range slices.Sorted(maps.Keys(l.items)) {
+		laterBytes -= int64(l.items[key].Size())
+		chunks, err := l.download(ctx, l.items[key], count)
+		if refusal, ok := errors.AsType[*headroom.Error](err); ok {
+			refusal.Missing += laterBytes
+		}
+		if err != nil {
+			return fmt.Errorf("cannot fetch %s of namespace %s: %w", key, l.attempt.Namespace.Name, err)
+		}
+		fetched[key] = chunks
+	}
+	for key, chunks := range fetched {
+		l.items[key].SetChunks(chunks)
+	}
+	return nil
+}
+
+// fetchBatch is the number of chunks after which a load asks whether to stop, and checks the memory again.
+const fetchBatch = 64
+
+var errStopped = errors.New("the attempt has ended")
+
+// download returns the chunks of an item, and calls count as they arrive.
+func (l load) download(ctx context.Context, x *attempts.LargeItem, count func(bytes int64)) ([]chunk.Chunk, error) {
+	return x.Download(func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+		receive := func(h chunk.Hash, b []byte) {
+			count(int64(len(b)))
+			have(h, b)
+		}
+		left, chunkBytes := len(hashes), x.Size()/max(len(hashes), 1)
+		for batch := range slices.Chunk(hashes, fetchBatch) {
+			if l.stop() {
+				return errStopped
+			}
+			if err := headroom.Check(int64(left * chunkBytes)); err != nil {
+				return err
+			}
+			left -= len(batch)
+			l.agent.trim()
+			if err := l.agent.cfg.Chunks.Get(ctx, batch, receive); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,36 @@
+package agent
+
+import (
+	"errors"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+	"farm/internal/chunk"
+)
+
+// Attacher is an executor that can move the arguments of messages into chunks. The agent needs one
+// for the messages that a sprint has not delivered, whichever executor has sent them.
+type Attacher interface {
+	// Attach is an attempts.AttachFunc. The agent does not hold the lock.
+	Attach(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
+}
+
+func refuseToAttach([]*api.Submit, int) ([]chunk.Chunk, error) {
+	return nil, errors.New("this worker cannot attach arguments")
+}
+
+// reportSprint completes the report of a sprint with large messages. It takes a slot, because it
+// hashes their arguments. The caller must hold the lock.
+func (g *Agent) reportSprint(a *attempts.Attempt) {
+	complete := g.tracker.StartReport(a, g.attach, time.Now())
+	g.running++
+	g.loops.Go(func() {
+		r := complete()
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.running--
+		g.tracker.Finish(a, r, time.Now())
+		g.Dispatch()
+	})
+}

@@ -1,0 +1,149 @@
+// Package bulk decodes messages that can have the inputs or results of a batch. Package proto allocates each element
+// of such a list, and copies the list many times as it grows. Here a list costs two allocations.
+package bulk
+
+import (
+	"bytes"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"farm/internal/api"
+)
+
+const (
+	// minBytes is the size from which a message is searched for lists.
+	minBytes = 1 << 10
+	// maxDepth is the number of messages around a list.
+	maxDepth = 5
+)
+
+// Unmarshal is like proto.Unmarshal. The elements of a list share memory with each other, but not with b.
+func Unmarshal(b []byte, m proto.Message) error {
+	if len(b) < minBytes {
+		return proto.Unmarshal(b, m)
+	}
+	proto.Reset(m)
+	return merge(b, m.ProtoReflect(), 0)
+}
+
+// merge decodes lists, and large messages that can contain them. It leaves the fields between them to package proto.
+func merge(b []byte, m protoreflect.Message, depth int) error {
+	usual := proto.UnmarshalOptions{Merge: true}
+	list, listNumber := listOf(m)
+	at := 0 // the bytes before it are for package proto
+	for at < len(b) {
+		number, typ, size := protowire.ConsumeField(b[at:])
+		if size < 0 {
+			break
+		}
+		var inner protoreflect.FieldDescriptor
+		if size >= minBytes && depth < maxDepth {
+			inner = messageField(m, number)
+		}
+		if typ != protowire.BytesType || number != listNumber && inner == nil {
+			at += size
+			continue
+		}
+		if err := usual.Unmarshal(b[:at], m.Interface()); err != nil {
+			return err
+		}
+		b, at = b[at:], 0
+		if inner == nil {
+			b = appendElements(list, b)
+			continue
+		}
+		_, _, tagSize := protowire.ConsumeTag(b)
+		content, _ := protowire.ConsumeBytes(b[tagSize:])
+		if err := merge(content, nextMessage(m, inner), depth+1); err != nil {
+			return err
+		}
+		b = b[size:]
+	}
+	return usual.Unmarshal(b, m.Interface())
+}
+
+// listOf returns the list of a message and the number of its field, or 0.
+func listOf(m protoreflect.Message) (*[][]byte, protowire.Number) {
+	number := func(name protoreflect.Name) protowire.Number { return m.Descriptor().Fields().ByName(name).Number() }
+	switch x := m.Interface().(type) {
+	case *api.Work:
+		return &x.Inputs, number("inputs")
+	case *api.Outcome:
+		return &x.Results, number("results")
+	case *api.Task:
+		return &x.Results, number("results")
+	case *api.Assign:
+		return &x.Results, number("results")
+	}
+	return nil, 0
+}
+
+// messageField returns the field with a number if it holds one or more messages, and otherwise nil.
+func messageField(m protoreflect.Message, number protowire.Number) protoreflect.FieldDescriptor {
+	f := m.Descriptor().Fields().ByNumber(number)
+	if f == nil || f.Kind() != protoreflect.MessageKind || f.IsMap() {
+		return nil
+	}
+	return f
+}
+
+// nextMessage returns the message that receives the next occurrence of a field.
+func nextMessage(m protoreflect.Message, f protoreflect.FieldDescriptor) protoreflect.Message {
+	if f.IsList() {
+		return m.Mutable(f).List().AppendMutable().Message()
+	}
+	return m.Mutable(f).Message()
+}
+
+// appendElements appends the valid field at the start of b, and the following ones with the same tag. It returns the rest.
+func appendElements(list *[][]byte, b []byte) []byte {
+	_, _, tagSize := protowire.ConsumeTag(b)
+	count, end := 0, 0
+	for beginsWith(b[end:], b[:tagSize]) {
+		size := shortSize(b[end+tagSize:])
+		if size == 0 {
+			_, size = protowire.ConsumeBytes(b[end+tagSize:])
+		}
+		if size < 0 {
+			break
+		}
+		count++
+		end += tagSize + size
+	}
+	elements, own := slices.Grow(*list, count), bytes.Clone(b[:end])
+	for range count {
+		own = own[tagSize:]
+		var element []byte
+		size := shortSize(own)
+		if size > 0 {
+			element = own[1:size]
+		} else {
+			element, size = protowire.ConsumeBytes(own)
+		}
+		elements = append(elements, slices.Clip(element))
+		own = own[size:]
+	}
+	*list = elements
+	return b[end:]
+}
+
+// beginsWith is bytes.HasPrefix without a call, for the one or two bytes of a tag.
+func beginsWith(b, tag []byte) bool {
+	for i, c := range tag {
+		if i == len(b) || b[i] != c {
+			return false
+		}
+	}
+	return true
+}
+
+// shortSize returns the size of a complete element with its length, if that length has one byte. Otherwise it returns 0.
+func shortSize(b []byte) int {
+	if len(b) == 0 || b[0] >= 0x80 || int(b[0]) >= len(b) {
+		return 0
+	}
+	return 1 + int(b[0])
+}

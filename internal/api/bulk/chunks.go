@@ -1,0 +1,78 @@
+package bulk
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"farm/internal/api"
+)
+
+// chunksNumber is the number of the field with the chunks, in all messages that carry them.
+const chunksNumber = 2
+
+// chunksOf returns the chunks of a message, or nil if it is nil or of another type.
+func chunksOf(m proto.Message) *[][]byte {
+	switch x := m.(type) {
+	case *api.PutParts:
+		if x != nil {
+			return &x.Parts
+		}
+	case *api.StoreCopies:
+		if x != nil {
+			return &x.Parts
+		}
+	case *api.PartsFound:
+		if x != nil {
+			return &x.Parts
+		}
+	}
+	return nil
+}
+
+// HasChunks reports whether the type of a message carries chunks of large values.
+func HasChunks(m proto.Message) bool { return chunksOf(m) != nil }
+
+// MarshalChunks returns the encoding of such a message in pieces. They share memory with its chunks.
+func MarshalChunks(m proto.Message) ([][]byte, error) {
+	others := m.ProtoReflect().New()
+	m.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		if f.Number() != chunksNumber {
+			others.Set(f, v)
+		}
+		return true
+	})
+	others.SetUnknown(m.ProtoReflect().GetUnknown())
+	head, err := proto.Marshal(others.Interface())
+	pieces := [][]byte{head}
+	for _, chunk := range *chunksOf(m) {
+		tag := protowire.AppendTag(nil, chunksNumber, protowire.BytesType)
+		pieces = append(pieces, protowire.AppendVarint(tag, uint64(len(chunk))), chunk)
+	}
+	return slices.DeleteFunc(pieces, func(b []byte) bool { return len(b) == 0 }), err
+}
+
+// UnmarshalChunks is like proto.Unmarshal for such a message. Its chunks share memory with b.
+func UnmarshalChunks(b []byte, m proto.Message) error {
+	var chunks [][]byte
+	var others []byte
+	for len(b) > 0 {
+		number, typ, size := protowire.ConsumeField(b)
+		if size < 0 {
+			return protowire.ParseError(size)
+		}
+		if number == chunksNumber && typ == protowire.BytesType {
+			_, _, tagSize := protowire.ConsumeTag(b)
+			chunk, _ := protowire.ConsumeBytes(b[tagSize:])
+			chunks = append(chunks, slices.Clip(chunk))
+		} else {
+			others = append(others, b[:size]...)
+		}
+		b = b[size:]
+	}
+	err := proto.Unmarshal(others, m)
+	*chunksOf(m) = chunks
+	return err
+}

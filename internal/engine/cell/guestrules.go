@@ -1,0 +1,121 @@
+package cell
+
+import (
+	"go/ast"
+	"go/types"
+	"slices"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// Each namespace must be complete in itself: its variables and types cannot depend on the
+// declarations of another one, which can change or disappear.
+
+// DeclaredTypes calls fn for each type of a namespace that t names.
+func DeclaredTypes(t types.Type, fn func(*types.TypeName)) {
+	var parts []types.Type
+	switch t := types.Unalias(t).(type) {
+	case *types.Named:
+		if o := t.Obj(); o.Pkg() != nil && o.Pkg().Path() == "main" {
+			fn(o)
+		}
+		parts = slices.Collect(t.TypeArgs().Types())
+	default:
+		parts = partsOf(t)
+	}
+	for _, part := range parts {
+		DeclaredTypes(part, fn)
+	}
+}
+
+// HasGuestType reports whether t names a type of an imported namespace.
+func HasGuestType(t types.Type) (found bool) {
+	DeclaredTypes(t, func(o *types.TypeName) { found = found || gosrc.IsGuest(o.Pkg()) })
+	return found
+}
+
+// checkGuestRules returns an error if the cell stores a value in an imported namespace that does not
+// declare its type. unkeepable is the error that applies only if the cell's own namespace is kept.
+func (cc *checkedCell) checkGuestRules() (unkeepable, err error) {
+	if len(cc.c.importer.guests) == 0 {
+		return nil, nil
+	}
+	ast.Inspect(cc.file, func(n ast.Node) bool {
+		a, ok := n.(*ast.AssignStmt)
+		if !ok || len(a.Lhs) != len(a.Rhs) {
+			return true
+		}
+		for i, target := range a.Lhs {
+			switch v := cc.storedVar(target); {
+			case v == nil || !types.IsInterface(cc.info.TypeOf(target)): // the type checker covers the others
+			case v.Pkg() == cc.pkg && unkeepable == nil:
+				unkeepable = cc.checkStore(target, v, cc.info.TypeOf(a.Rhs[i]))
+			case gosrc.IsGuest(v.Pkg()) && err == nil:
+				err = cc.checkStore(target, v, cc.info.TypeOf(a.Rhs[i]))
+			}
+		}
+		return true
+	})
+	if unkeepable == nil {
+		unkeepable = cc.checkKept()
+	}
+	return unkeepable, err
+}
+
+// storedVar returns the top-level variable of which x is a part, or nil.
+func (cc *checkedCell) storedVar(x ast.Expr) types.Object {
+	switch x := ast.Unparen(x).(type) {
+	case *ast.IndexExpr:
+		return cc.storedVar(x.X)
+	case *ast.SelectorExpr:
+		if o := cc.info.Uses[x.Sel]; isGuestMember(o) {
+			return o
+		}
+		return cc.storedVar(x.X)
+	case *ast.Ident:
+		if o := cc.info.Uses[x]; o != nil && o.Parent() == cc.pkg.Scope() {
+			return o
+		}
+	}
+	return nil
+}
+
+// checkStore returns an error if t names a type that the variable's namespace does not declare.
+func (cc *checkedCell) checkStore(at ast.Expr, v types.Object, t types.Type) (err error) {
+	DeclaredTypes(t, func(o *types.TypeName) {
+		if o.Pkg() == v.Pkg() {
+			return
+		}
+		name := o.Name()
+		if gosrc.IsGuest(o.Pkg()) {
+			name = o.Pkg().Name() + "." + name
+		}
+		err = cc.errorAt(at.Pos(), "%s cannot store a value of type %s, which another namespace declares: convert the value, or use a variable inside a block",
+			types.ExprString(at), name)
+	})
+	return err
+}
+
+// checkKept checks the variables and declarations that the cell adds to its namespace.
+func (cc *checkedCell) checkKept() (err error) {
+	for _, name := range cc.newVars {
+		v := cc.pkg.Scope().Lookup(name)
+		if err := cc.checkStore(cc.topVarIdents[name], v, v.Type()); err != nil {
+			return err
+		}
+	}
+	for _, d := range cc.added {
+		var fixed ast.Node = d.node
+		if d.Kind == KindFunc {
+			fixed = gosrc.WithoutBody(d.node)
+		}
+		ast.Inspect(fixed, func(n ast.Node) bool {
+			if s, ok := n.(*ast.SelectorExpr); ok && err == nil && isGuestMember(cc.info.Uses[s.Sel]) {
+				err = cc.errorAt(s.Pos(), "%s cannot use %s here: in a named namespace, only statements and the bodies of functions without receiver "+
+					"and type parameters can use other namespaces", d.Key, types.ExprString(s))
+			}
+			return err == nil
+		})
+	}
+	return err
+}

@@ -1,0 +1,52 @@
+package cell
+
+import (
+	"go/ast"
+	"go/types"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/engine/typeinfo/packages"
+	"farm/internal/work/nsimport"
+)
+
+// adviseImports returns the errors with a remedy for each undefined name that an import would define, such as math in math.Pi.
+func (c *Compiler) adviseImports(list []types.Error, info *types.Info, f *ast.File) []types.Error {
+	list = sortErrors(list)
+	shown := list[:min(len(list), MaxMessages)]
+	for n := range ast.Preorder(f) {
+		selector, ok := n.(*ast.SelectorExpr)
+		if !ok {
+			continue
+		}
+		name, ok := selector.X.(*ast.Ident)
+		if !ok || info.Uses[name] != nil {
+			continue
+		}
+		for i, e := range shown {
+			if e.Pos == name.Pos() && e.Msg == "undefined: "+name.Name { // the type checker exports no codes
+				shown[i].Msg += c.importAdvice(name.Name, selector.Sel.Name)
+			}
+		}
+	}
+	return list
+}
+
+// importAdvice names the packages of cells that have the given name and member. It returns "" if there are none.
+func (c *Compiler) importAdvice(name, member string) string {
+	var found []string
+	for _, candidate := range slices.Concat(packages.Allowed, partialPaths, packages.Gonum, []string{"farm", nsimport.Library}) {
+		if path.Base(strings.TrimSuffix(candidate, "/v2")) != name {
+			continue
+		}
+		if p, err := c.importer.Import(candidate); err == nil && p.Scope().Lookup(member) != nil {
+			found = append(found, strconv.Quote(candidate))
+		}
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return "; add import " + strings.Join(found, " or ")
+}

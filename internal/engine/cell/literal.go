@@ -1,0 +1,168 @@
+package cell
+
+import (
+	"encoding/hex"
+	"fmt"
+	"go/ast"
+	"go/token"
+	"go/types"
+	"maps"
+	"strings"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// LiteralPrefix begins the names of declarations that store function literals.
+const LiteralPrefix = Reserved + "lit_"
+
+// literalReturn stands between the parameters and the literal in the source of such a declaration.
+const literalReturn = ") any { return "
+
+// IsLiteral reports whether a declaration stores a function literal.
+func IsLiteral(name string) bool { return strings.HasPrefix(name, LiteralPrefix) }
+
+// Literal stores a function literal of a cell's statements as a declaration, so that the function
+// can be rebuilt after the cell has ended. The declaration is a function that returns the literal.
+// Its parameters are the variables that the literal captures, in a fixed order. Literals with the
+// same source and captured variables share one declaration.
+type Literal struct {
+	Name    string            // LiteralPrefix and a hash
+	Source  string            // source of the declaration
+	Imports map[string]string // imports that it needs and the namespace does not have: local name → path
+	Refused string            // why the literal cannot be stored, or ""
+}
+
+// Decl returns the literal as a declaration of a namespace. All such declarations have the ordinal
+// 0, so they come first.
+func (l *Literal) Decl() Decl { return Decl{Key: l.Name, Kind: KindFunc, Source: l.Source} }
+
+// findLiterals describes the outermost function literals in the code that the unit runs once.
+func (cc *checkedCell) findLiterals() map[*ast.FuncLit]*Literal {
+	out := map[*ast.FuncLit]*Literal{}
+	find := func(n ast.Node) bool {
+		if lit, ok := n.(*ast.FuncLit); ok {
+			out[lit] = cc.describeLiteral(lit)
+			return false
+		}
+		return true
+	}
+	for _, s := range cc.cellFunc.Body.List {
+		ast.Inspect(s, find)
+	}
+	for _, f := range cc.runOnce {
+		ast.Inspect(f, find)
+	}
+	return out
+}
+
+// describeLiteral returns the declaration that stores a function literal.
+func (cc *checkedCell) describeLiteral(lit *ast.FuncLit) *Literal {
+	src, ok := cc.sourceText(lit)
+	if !ok {
+		return &Literal{Refused: "its source is not known"}
+	}
+	captured, err := cc.capturedVars(lit)
+	if err != nil {
+		return &Literal{Refused: err.Error()}
+	}
+	imports := maps.Clone(cc.after.Imports)
+	var params []string
+	for _, v := range captured {
+		if HasGuestType(v.Type()) {
+			return &Literal{Refused: fmt.Sprintf("it uses the variable %s, whose type another namespace declares", v.Name())}
+		}
+		text, err := typeExpr(v.Type(), cc.pkg, cc.after, imports)
+		if err != nil {
+			return &Literal{Refused: fmt.Sprintf("it uses the variable %s: %v", v.Name(), err)}
+		}
+		params = append(params, v.Name()+" "+text)
+	}
+	maps.DeleteFunc(imports, func(n, _ string) bool { return cc.after.Imports[n] != "" })
+	stored := newLiteral(params, throughPointers(src, lit.Pos(), cc.capturedUses, capturedPrefix)+" }")
+	stored.Imports = imports
+	return stored
+}
+
+// newLiteral returns a literal whose declaration has the parameters, and tail behind literalReturn.
+func newLiteral(params []string, tail string) *Literal {
+	rest := "(" + strings.Join(params, ", ") + literalReturn + tail
+	h := gosrc.HashOf("literal", rest)
+	name := LiteralPrefix + hex.EncodeToString(h[:8])
+	return &Literal{Name: name, Source: "func " + name + rest}
+}
+
+// withCaptured returns a stored literal that also captures the given variables. exprs has their types.
+func withCaptured(d *Decl, vars []string, exprs map[string]string) *Literal {
+	head, tail, _ := strings.Cut(d.Source, literalReturn)
+	var params []string
+	if _, captured, _ := strings.Cut(head, "("); captured != "" {
+		params = append(params, captured)
+	}
+	for _, n := range vars {
+		params = append(params, n+" "+exprs[n])
+	}
+	return newLiteral(params, tail)
+}
+
+// capturedVars lists the variables from outside the literal that it uses, in the order of their
+// first use. It returns an error if the literal uses types or constants that are declared inside a
+// block.
+func (cc *checkedCell) capturedVars(lit *ast.FuncLit) (list []*types.Var, err error) {
+	seen := map[types.Object]bool{}
+	ast.Inspect(lit, func(n ast.Node) bool {
+		id, ok := n.(*ast.Ident)
+		if !ok || err != nil {
+			return err == nil
+		}
+		o := cc.info.Uses[id]
+		if o == nil || seen[o] || o.Pkg() != cc.pkg || !declaredAround(o, lit, cc.pkg) {
+			return true
+		}
+		seen[o] = true
+		switch o := o.(type) {
+		case *types.Var:
+			if !o.IsField() {
+				list = append(list, o)
+			}
+		case *types.TypeName:
+			err = fmt.Errorf("it uses the type %s, which is declared inside a block: declare it at top level", o.Name())
+		case *types.Const:
+			err = fmt.Errorf("it uses the constant %s, which is declared inside a block: declare it at top level", o.Name())
+		}
+		return true
+	})
+	return list, err
+}
+
+// declaredAround reports whether an object is declared in the statements around a literal.
+func declaredAround(o types.Object, lit *ast.FuncLit, pkg *types.Package) bool {
+	if s := o.Parent(); s == nil || s == pkg.Scope() || s == types.Universe {
+		return false
+	}
+	return strings.HasPrefix(o.Name(), capturedPrefix) || o.Pos() < lit.Pos() || o.Pos() >= lit.End()
+}
+
+// sourceText returns the source text of a node in the statements.
+func (pc *parsedCell) sourceText(n ast.Node) (string, bool) {
+	f := pc.c.fset.File(n.Pos())
+	text, ok := pc.sources[f]
+	if !ok {
+		return "", false
+	}
+	from, to := f.Offset(n.Pos()), f.Offset(n.End())
+	if from > to || to > len(text) {
+		return "", false
+	}
+	return text[from:to], true
+}
+
+// keepSource stores the text of a parsed file for sourceText.
+func (pc *parsedCell) keepSource(f *ast.File, text string) {
+	if pc.c.target != VM {
+		return
+	}
+	if pc.sources == nil {
+		pc.sources = map[*token.File]string{}
+	}
+	pc.sources[pc.c.fset.File(f.Package)] = text
+}

@@ -1,0 +1,395 @@
+package cell
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"go/types"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// A declaration makes a new variable, also if the namespace has one with that name. An engine keeps
+// each name at a fixed address, so the new variable gets that address, and the old one moves before
+// the cell runs: the caller decodes it into a variable of the unit. Pointers to it then lead there.
+//
+// Three kinds of code refer to the old variable by its name, and this file rewrites them:
+//
+//   - Statements before the declaration use the variable of the unit.
+//   - Function literals that variables hold capture the old variable from now on.
+//   - Functions that can run before the declaration follow a pointer, which the declaration moves
+//     to the new variable. This form of them exists only in the unit.
+
+// Redeclared is a variable of the namespace whose name the cell declares again.
+type Redeclared struct {
+	Name string
+	Old  Var  // variable of the unit that must receive the old variable
+	Used bool // whether the code can use Old before the declaration
+	// Done is set if the cell can succeed without reaching the declaration. It names a bool of the
+	// unit, which the declaration sets.
+	Done string
+}
+
+// Recaptured is the successor of a stored function literal that uses redeclared variables.
+type Recaptured struct {
+	Name string   // its declaration
+	Vars []string // the variables that it captures in addition
+}
+
+// Prefixes of the names that stand for a redeclared variable.
+const (
+	oldPrefix      = Reserved + "old_"  // Redeclared.Old
+	donePrefix     = Reserved + "done_" // Redeclared.Done
+	currentPrefix  = Reserved + "now_"  // the pointer that functions follow
+	capturedPrefix = Reserved + "was_"  // a local pointer to the old variable, which literals of the cell capture
+)
+
+// separateOldVars finds the redeclared variables, and rewrites the code that means the old ones.
+// uses lists the identifiers in the statements that denote variables of earlier cells.
+func (rc *resolvedCell) separateOldVars(uses []*ast.Ident) error {
+	rc.findRedeclared()
+	if err := rc.checkOldTypesExist(uses); err != nil || len(rc.redeclared) == 0 {
+		return err
+	}
+	if err := rc.recaptureLiterals(); err != nil {
+		return err
+	}
+	rc.lasting = rc.after
+	vars := maps.Clone(rc.vars)
+	for _, r := range rc.redeclared {
+		vars[r.Old.Name] = r.Old.Expr
+	}
+	if rc.program == nil { // the variables of a program exist before its first statement
+		rc.redirectStatements(uses)
+		rc.markDeclarations(vars)
+		if err := rc.redirectFuncs(vars); err != nil {
+			return err
+		}
+	}
+	rc.after = rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), vars)
+	if !rc.redirected {
+		rc.after.lowered = rc.lasting.lowered
+	}
+	return nil
+}
+
+// findRedeclared lists the variables that the cell declares again. It omits those whose old type
+// does not exist after the cell.
+func (rc *resolvedCell) findRedeclared() {
+	oldVars := map[string]string{}
+	for _, n := range rc.topVars {
+		if expr, ok := rc.before.Vars[n]; ok {
+			hash := gosrc.HashOf(expr) // an engine keeps one type for each name
+			old := Var{Name: fmt.Sprintf("%s%s_%x", oldPrefix, n, hash[:4]), Expr: expr}
+			rc.redeclared = append(rc.redeclared, &Redeclared{Name: n, Old: old})
+			oldVars[old.Name] = expr
+		}
+	}
+	if len(oldVars) == 0 || !rc.redefines() {
+		return
+	}
+	maps.Copy(oldVars, rc.vars)
+	env := rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), oldVars)
+	_, _, list := rc.c.typecheck(rc.c.buildFile(env, func(*Decl) bool { return false }, nil))
+	_, invalid := env.faultyParts(list)
+	rc.redeclared = slices.DeleteFunc(rc.redeclared, func(r *Redeclared) bool { return slices.Contains(invalid, r.Old.Name) })
+}
+
+// findOld returns the redeclared variable with a name, or nil.
+func (rc *resolvedCell) findOld(name string) *Redeclared {
+	if i := slices.IndexFunc(rc.redeclared, func(r *Redeclared) bool { return r.Name == name }); i >= 0 {
+		return rc.redeclared[i]
+	}
+	return nil
+}
+
+// checkOldTypesExist refuses a cell that uses an old variable although it removes its type.
+func (rc *resolvedCell) checkOldTypesExist(uses []*ast.Ident) error {
+	for _, id := range uses {
+		if rc.topVarIdents[id.Name] != nil && rc.findOld(id.Name) == nil {
+			return rc.errorAt(id.Pos(), "this cell uses the earlier %s, but removes its type %s: declare the new variable in another cell", id.Name, rc.before.Vars[id.Name])
+		}
+	}
+	return nil
+}
+
+// packageVarUses returns the identifiers under a node that denote package variables, in source order.
+func packageVarUses(n ast.Node, pkg *types.Package, info *types.Info) (uses []*ast.Ident) {
+	ast.Inspect(n, func(n ast.Node) bool {
+		if id, ok := n.(*ast.Ident); ok {
+			if v, ok := info.Uses[id].(*types.Var); ok && v.Parent() == pkg.Scope() {
+				uses = append(uses, id)
+			}
+		}
+		return true
+	})
+	return uses
+}
+
+// usesInBodies returns the uses of redeclared variables in the selected functions of env.
+func (rc *resolvedCell) usesInBodies(env *Env, selected func(*Decl) bool) map[*Decl][]*ast.Ident {
+	uses := map[*Decl][]*ast.Ident{}
+	for _, d := range env.Decls {
+		_, isFunc := d.node.(*ast.FuncDecl)
+		if isFunc && selected(d) && slices.ContainsFunc(rc.redeclared, func(r *Redeclared) bool { return d.mentioned[r.Name] }) {
+			uses[d] = nil
+		}
+	}
+	if len(uses) == 0 {
+		return nil
+	}
+	withBody := func(d *Decl) bool {
+		_, ok := uses[d]
+		return ok
+	}
+	pkg, info, _ := rc.c.typecheck(rc.c.buildFile(env, withBody, nil)) // the check of the whole package reports errors
+	for d := range uses {
+		all := packageVarUses(d.node.(*ast.FuncDecl).Body, pkg, info)
+		uses[d] = slices.DeleteFunc(all, func(id *ast.Ident) bool { return rc.findOld(id.Name) == nil })
+	}
+	return uses
+}
+
+// recaptureLiterals replaces each stored function literal that uses redeclared variables by one that
+// has them as parameters, like other captured variables.
+func (rc *resolvedCell) recaptureLiterals() error {
+	uses := rc.usesInBodies(rc.before, func(d *Decl) bool { return IsLiteral(d.Key) })
+	var kept []*Decl
+	for _, d := range rc.kept {
+		if len(uses[d]) == 0 {
+			kept = append(kept, d)
+			continue
+		}
+		var vars []string
+		for _, id := range uses[d] {
+			vars = append(vars, id.Name)
+		}
+		slices.Sort(vars)
+		vars = slices.Compact(vars)
+		next, err := rc.c.parseDecl(withCaptured(d, vars, rc.before.Vars).Decl())
+		if err != nil {
+			return err
+		}
+		if rc.recaptured == nil {
+			rc.recaptured = map[string]Recaptured{}
+		}
+		rc.recaptured[d.Key] = Recaptured{Name: next.Key, Vars: vars}
+		if rc.before.Find(next.Key) == nil && !slices.ContainsFunc(kept, func(d *Decl) bool { return d.Key == next.Key }) {
+			kept = append(kept, next)
+		}
+	}
+	if len(rc.recaptured) > 0 {
+		rc.kept = kept
+		rc.after = rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), rc.vars)
+	}
+	return nil
+}
+
+// redirectStatements lets the statements use the old variables where they mean these.
+func (rc *resolvedCell) redirectStatements(uses []*ast.Ident) {
+	uses = slices.DeleteFunc(uses, func(id *ast.Ident) bool { return rc.findOld(id.Name) == nil })
+	if len(uses) == 0 {
+		return
+	}
+	inLiterals := rc.identsInLiterals()
+	replacements := map[ast.Node]ast.Node{}
+	var pointers []ast.Stmt
+	hasPointer := map[string]bool{}
+	for _, id := range uses {
+		r := rc.findOld(id.Name)
+		r.Used = true
+		if !inLiterals[id] || rc.c.target != VM { // only the vm stores functions
+			replacements[id] = &ast.Ident{Name: r.Old.Name, NamePos: id.Pos()}
+			continue
+		}
+		replacements[id] = gosrc.MustParseExpr(pointee(capturedPrefix, id), id.Pos())
+		rc.capturedUses = append(rc.capturedUses, id)
+		if !hasPointer[id.Name] {
+			hasPointer[id.Name] = true
+			pointers = append(pointers, assignment(capturedPrefix+id.Name, token.DEFINE, "&"+r.Old.Name, id.Pos()))
+		}
+	}
+	for i, s := range rc.stmts {
+		rc.stmts[i] = gosrc.CopyTree(s, func(n ast.Node) ast.Node { return replacements[n] })
+	}
+	if rc.trailing != nil {
+		rc.trailing = gosrc.ValueOf(rc.stmts[len(rc.stmts)-1])
+	}
+	rc.stmts = append(pointers, rc.stmts...)
+}
+
+// identsInLiterals returns the identifiers in the function literals of the statements.
+func (rc *resolvedCell) identsInLiterals() map[*ast.Ident]bool {
+	found := map[*ast.Ident]bool{}
+	ast.PreorderStack(&ast.BlockStmt{List: rc.stmts}, nil, func(n ast.Node, around []ast.Node) bool {
+		if id, ok := n.(*ast.Ident); ok && slices.ContainsFunc(around, is[*ast.FuncLit]) {
+			found[id] = true
+		}
+		return true
+	})
+	return found
+}
+
+func is[N ast.Node](n ast.Node) bool {
+	_, ok := n.(N)
+	return ok
+}
+
+// pointee returns the source that uses a variable through the pointer with the given prefix.
+func pointee(prefix string, id *ast.Ident) string { return "(*" + prefix + id.Name + ")" }
+
+// throughPointers returns source that begins at start, with each of the uses in it replaced by pointee.
+func throughPointers(src string, start token.Pos, uses []*ast.Ident, prefix string) string {
+	var b strings.Builder
+	copied := 0
+	for _, id := range uses {
+		if at := int(id.Pos() - start); at >= copied && at < len(src) {
+			b.WriteString(src[copied:at] + pointee(prefix, id))
+			copied = at + len(id.Name)
+		}
+	}
+	return b.String() + src[copied:]
+}
+
+func assignment(name string, tok token.Token, value string, pos token.Pos) ast.Stmt {
+	return &ast.AssignStmt{Lhs: []ast.Expr{&ast.Ident{Name: name, NamePos: pos}}, Tok: tok, TokPos: pos, Rhs: []ast.Expr{gosrc.MustParseExpr(value, pos)}}
+}
+
+// keepsType reports whether the new variable has the type of the old one.
+func (rc *resolvedCell) keepsType(r *Redeclared) bool { return rc.vars[r.Name] == r.Old.Expr }
+
+// declarationEnd returns the number of statements up to and including the declaration of a variable.
+// The earlier ones no longer mention it, so that is its first assignment.
+func (rc *resolvedCell) declarationEnd(name string) int {
+	return 1 + slices.IndexFunc(rc.stmts, func(s ast.Stmt) bool {
+		for l, ok := s.(*ast.LabeledStmt); ok; l, ok = s.(*ast.LabeledStmt) {
+			s = l.Stmt
+		}
+		lhs, _ := assignmentSides(s)
+		return slices.ContainsFunc(lhs, func(x ast.Expr) bool {
+			id, ok := x.(*ast.Ident)
+			return ok && id.Name == name
+		})
+	})
+}
+
+// afterDeclaration inserts an assignment behind the declaration of r.
+func (rc *resolvedCell) afterDeclaration(r *Redeclared, name, value string) {
+	s := assignment(name, token.ASSIGN, value, rc.topVarIdents[r.Name].Pos())
+	rc.stmts = slices.Insert(rc.stmts, rc.declarationEnd(r.Name), s)
+}
+
+// markDeclarations sets Redeclared.Done if the cell can skip statements, and adds these variables to vars.
+func (rc *resolvedCell) markDeclarations(vars map[string]string) {
+	if !rc.canSkipStatements() {
+		return
+	}
+	for _, r := range rc.redeclared {
+		if rc.keepsType(r) {
+			r.Done = donePrefix + r.Name
+			vars[r.Done] = "bool"
+			rc.afterDeclaration(r, r.Done, "true")
+		}
+	}
+}
+
+// canSkipStatements reports whether the cell may succeed without running all its statements: by
+// os.Exit(0), by recovering from a panic, or by goto.
+func (rc *resolvedCell) canSkipStatements() bool {
+	const exit = "Exit"
+	body := &ast.BlockStmt{List: rc.stmts}
+	found := gosrc.Mentions(body)[exit]
+	ast.Inspect(body, func(n ast.Node) bool {
+		branch, ok := n.(*ast.BranchStmt)
+		found = found || is[*ast.DeferStmt](n) || ok && branch.Tok == token.GOTO
+		return !is[*ast.FuncLit](n)
+	})
+	return found || len(rc.after.Aliases(nil)) > 0 || slices.ContainsFunc(rc.after.Decls, func(d *Decl) bool { return d.mentioned[exit] })
+}
+
+// callableBefore returns the declarations whose code can run before the declaration of r.
+func (rc *resolvedCell) callableBefore(r *Redeclared) map[*Decl]bool {
+	early := &ast.BlockStmt{List: rc.stmts[:rc.declarationEnd(r.Name)]}
+	calls := false
+	for n := range ast.Preorder(early) {
+		calls = calls || is[*ast.CallExpr](n) || is[*ast.RangeStmt](n)
+	}
+	if !calls {
+		return nil
+	}
+	names := gosrc.Mentions(early)
+	for _, n := range rc.alsoTouched { // they include the code of functions in variables
+		names[n] = true
+	}
+	for _, other := range rc.redeclared { // the methods of an old variable
+		if names[other.Old.Name] || names[capturedPrefix+other.Name] {
+			maps.Copy(names, gosrc.Mentions(rc.before.varType(other.Name)))
+			names[other.Name] = true
+		}
+	}
+	return rc.after.reachableFrom(names).decls
+}
+
+// redirectFuncs lets the functions that can run before the declaration of a variable use it through a
+// pointer, and adds these pointers to vars. Functions are checked against the new variable, so they
+// cannot use an old one of another type.
+func (rc *resolvedCell) redirectFuncs(vars map[string]string) error {
+	callable := map[string]map[*Decl]bool{}
+	anyCallable := map[*Decl]bool{}
+	for _, r := range rc.redeclared {
+		if rc.keepsType(r) {
+			callable[r.Name] = rc.callableBefore(r)
+			maps.Copy(anyCallable, callable[r.Name])
+		}
+	}
+	uses := rc.usesInBodies(rc.after, func(d *Decl) bool { return anyCallable[d] })
+	followed := map[string]bool{}
+	rc.kept, rc.added = slices.Clone(rc.kept), slices.Clone(rc.added)
+	for _, list := range [][]*Decl{rc.kept, rc.added} {
+		for i, d := range list {
+			early := slices.DeleteFunc(uses[d], func(id *ast.Ident) bool { return !callable[id.Name][d] })
+			if len(early) == 0 {
+				continue
+			}
+			for _, id := range early {
+				followed[id.Name] = true
+			}
+			next := *d
+			next.Source = throughPointers(d.Source, d.bodyOrigin(), early, currentPrefix)
+			var err error
+			if list[i], err = rc.c.parseDecl(next); err != nil {
+				return err
+			}
+		}
+	}
+	for _, r := range rc.redeclared {
+		if pointer := currentPrefix + r.Name; followed[r.Name] {
+			r.Used, rc.redirected = true, true
+			vars[pointer] = "*" + r.Old.Expr
+			rc.afterDeclaration(r, pointer, "&"+r.Name)
+			rc.stmts = slices.Insert(rc.stmts, 0, assignment(pointer, token.ASSIGN, "&"+r.Old.Name, rc.topVarIdents[r.Name].Pos()))
+		}
+	}
+	return nil
+}
+
+// addRedeclared adds the redeclared variables to an emitted unit, and takes the variables of the unit
+// out of its namespace.
+func (cc *checkedCell) addRedeclared(u *Unit) {
+	if len(cc.redeclared) == 0 {
+		return
+	}
+	for _, r := range cc.redeclared {
+		r.Old.Type = cc.pkg.Scope().Lookup(r.Old.Name).Type()
+		u.Redeclared = append(u.Redeclared, *r)
+		if r.Used {
+			u.Overwritten = slices.DeleteFunc(u.Overwritten, func(n string) bool { return n == r.Name })
+		}
+	}
+	u.Env, u.Recaptured = cc.lasting, cc.recaptured
+	u.Vars = slices.DeleteFunc(u.Vars, func(v Var) bool { return strings.HasPrefix(v.Name, Reserved) })
+	u.FinalValues = slices.DeleteFunc(u.FinalValues, func(v FinalValue) bool { return strings.HasPrefix(v.Name, Reserved) })
+}

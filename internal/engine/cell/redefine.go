@@ -1,0 +1,198 @@
+package cell
+
+import (
+	"go/ast"
+	"go/token"
+	"go/types"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// retypedVars lists the existing variables whose types refer to a type that the cell changes. It
+// also returns the positions of these types. A new method signature changes a type as well: the type may no longer
+// implement the interface of a variable that holds it. derived lists the types that change only through
+// other declarations.
+func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]string, derived []string) {
+	changed := map[types.Object]bool{}
+	typeChanges = map[string]string{}
+	for _, d := range cc.added {
+		if old := cc.before.Find(d.Key); d.Kind == KindMethod && old != nil && old.signature() != d.signature() {
+			typeChanges[cc.after.receiverType(d)] = cc.c.positionText(d.node.Pos())
+		}
+		for _, n := range d.names {
+			if old := cc.before.Find(n); d.Kind == KindType && old != nil && old.Kind == KindType {
+				changed[cc.pkg.Scope().Lookup(n)] = true
+				typeChanges[n] = cc.c.positionText(cc.pkg.Scope().Lookup(n).Pos())
+			}
+		}
+	}
+	for n, pos := range cc.derivedTypes() {
+		changed[cc.pkg.Scope().Lookup(n)] = true
+		if typeChanges[n] == "" {
+			derived = append(derived, n)
+		}
+		typeChanges[n] = cc.c.positionText(pos)
+	}
+	if len(changed) == 0 {
+		return nil, typeChanges, nil
+	}
+	for _, n := range slices.Sorted(maps.Keys(cc.vars)) {
+		_, existing := cc.before.Vars[n]
+		stored := n
+		if r := cc.findOld(n); r != nil {
+			stored = r.Old.Name
+		} else if !existing || slices.Contains(cc.newVars, n) {
+			continue
+		}
+		if refersTo(cc.pkg.Scope().Lookup(stored).Type(), changed, map[types.Type]bool{}) {
+			vars = append(vars, n)
+		}
+	}
+	return vars, typeChanges, derived
+}
+
+// refersTo reports whether a type refers to one of the given declared types.
+func refersTo(t types.Type, declared map[types.Object]bool, seen map[types.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	switch t := t.(type) {
+	case *types.Alias:
+		if declared[t.Obj()] {
+			return true
+		}
+	case *types.Named:
+		if declared[t.Obj()] {
+			return true
+		}
+	}
+	return slices.ContainsFunc(partsOf(t), func(t types.Type) bool { return refersTo(t, declared, seen) })
+}
+
+// partsOf lists the types of which a type directly consists.
+func partsOf(t types.Type) (out []types.Type) {
+	variables := func(list *types.Tuple) {
+		for v := range list.Variables() {
+			out = append(out, v.Type())
+		}
+	}
+	switch t := t.(type) {
+	case *types.Alias:
+		return append(slices.Collect(t.TypeArgs().Types()), types.Unalias(t))
+	case *types.Named:
+		return append(slices.Collect(t.TypeArgs().Types()), t.Underlying())
+	case *types.Map:
+		return []types.Type{t.Key(), t.Elem()}
+	case interface{ Elem() types.Type }: // pointers, slices, arrays and channels
+		return []types.Type{t.Elem()}
+	case *types.Signature:
+		variables(t.Params())
+		variables(t.Results())
+	case *types.Struct:
+		for f := range t.Fields() {
+			out = append(out, f.Type())
+		}
+	case *types.Interface:
+		for m := range t.ExplicitMethods() {
+			out = append(out, m.Type())
+		}
+		out = slices.AppendSeq(out, t.EmbeddedTypes())
+	}
+	return out
+}
+
+// overwrittenVars lists the existing variables that the cell assigns at top level before any of its
+// code can read them. Their old values do not matter. All function bodies must have been
+// type-checked.
+func (cc *checkedCell) overwrittenVars() (out []string) {
+	read := references{cell: cc, names: map[string]bool{}, decls: map[*Decl]bool{}}
+	for _, s := range cc.stmts {
+		lhs, rhs := assignmentSides(s)
+		for _, x := range rhs {
+			read.visit(x)
+		}
+		for _, l := range lhs {
+			id, ok := l.(*ast.Ident)
+			if !ok {
+				read.visit(l)
+				continue
+			}
+			if _, before := cc.before.Vars[id.Name]; before && !read.names[id.Name] && !slices.Contains(out, id.Name) {
+				out = append(out, id.Name)
+			}
+		}
+		if lhs == nil {
+			read.visit(s)
+		}
+	}
+	return out
+}
+
+// assignmentSides returns the operands and the values of an assignment, or nil for other
+// statements.
+func assignmentSides(s ast.Stmt) (lhs, rhs []ast.Expr) {
+	switch s := s.(type) {
+	case *ast.AssignStmt:
+		if s.Tok == token.ASSIGN {
+			return s.Lhs, s.Rhs
+		}
+	case *ast.BlockStmt: // gosrc.VarToAssignments produces such a block for a variable without a value
+		if len(s.List) != 2 {
+			return nil, nil
+		}
+		if a, ok := s.List[1].(*ast.AssignStmt); ok && len(a.Rhs) == 1 {
+			if id, ok := a.Rhs[0].(*ast.Ident); ok && strings.HasPrefix(id.Name, Reserved) {
+				return a.Lhs, nil
+			}
+		}
+	}
+	return nil, nil
+}
+
+// references collects the package-level names that code uses directly or through declarations.
+type references struct {
+	cell  *checkedCell
+	names map[string]bool
+	decls map[*Decl]bool
+}
+
+func (r *references) visit(n ast.Node) {
+	ast.Inspect(n, func(n ast.Node) bool {
+		id, ok := n.(*ast.Ident)
+		if !ok {
+			return true
+		}
+		o := r.cell.info.Uses[id]
+		if o == nil || o.Pkg() != r.cell.pkg || r.names[o.Name()] && o.Parent() == r.cell.pkg.Scope() {
+			return true
+		}
+		f, isFunc := o.(*types.Func)
+		switch {
+		case o.Parent() == r.cell.pkg.Scope():
+			r.names[o.Name()] = true
+			r.visitDecl(r.cell.after.Find(o.Name()))
+		case isFunc:
+			r.visitDecl(r.cell.after.Find(gosrc.MemberName(f)))
+		}
+		return true
+	})
+}
+
+func (r *references) visitDecl(d *Decl) {
+	if d == nil || r.decls[d] {
+		return
+	}
+	r.decls[d] = true
+	r.visit(r.cell.checkedNode(d))
+	if d.Kind == KindType { // code may call its methods through an interface
+		for _, n := range d.names {
+			for _, m := range r.cell.after.methods[n] {
+				r.visitDecl(m)
+			}
+		}
+	}
+}

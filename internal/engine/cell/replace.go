@@ -1,0 +1,134 @@
+package cell
+
+import (
+	"errors"
+	"go/ast"
+	"go/types"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// replaceMark begins the last line of a replacing cell. It is a comment, so a release that does not
+// know it refuses the cells that would remove something.
+const replaceMark = "\n//farm:replace"
+
+// maxStaleRounds limits the length of a chain of declarations in which each becomes invalid only
+// through the removal of the preceding one.
+const maxStaleRounds = 100
+
+// Replacing returns a cell that runs src as a notebook does. If src changes a declaration, the cell
+// removes the declarations and variables of earlier cells that no longer fit it, where src alone would
+// be refused. It also removes the named variables.
+func Replacing(src string, vars ...string) string {
+	src, earlier, _ := CutReplacing(src)
+	return src + strings.Join(slices.Concat([]string{replaceMark}, earlier, vars), " ")
+}
+
+// CutReplacing returns the arguments of Replacing, and reports whether Replacing has made the cell.
+func CutReplacing(cell string) (src string, vars []string, ok bool) {
+	at := strings.LastIndexByte(cell, '\n')
+	names, ok := strings.CutPrefix(cell[max(at, 0):], replaceMark)
+	if !ok || names != "" && names[0] != ' ' {
+		return cell, nil, false
+	}
+	return cell[:at], strings.Fields(names), true
+}
+
+// staleError is the error of a replacing cell after which parts of earlier cells do not compile.
+type staleError struct {
+	error
+	parts     []string        // keys of these declarations, and names of these variables
+	mentioned map[string]bool // identifiers in the cell
+}
+
+// withStale returns err, the error for list, as a *staleError if earlier cells have a share in it.
+func (cc *checkedCell) withStale(err error, list []types.Error) error {
+	if _, ok := errors.AsType[*SourceError](err); !ok || !cc.replacing {
+		return err
+	}
+	decls, vars := cc.after.faultyParts(list)
+	for old, next := range cc.recaptured {
+		if slices.Contains(decls, next.Name) {
+			decls = append(decls, old)
+		}
+	}
+	e := &staleError{error: err, mentioned: gosrc.Mentions(&ast.BlockStmt{List: cc.stmts})}
+	for _, d := range cc.after.Decls {
+		if cc.declares(d.Key) {
+			maps.Copy(e.mentioned, d.mentioned)
+		}
+	}
+	e.parts = slices.Concat(
+		slices.DeleteFunc(decls, func(key string) bool { return cc.declares(key) || cc.before.findKey(key) == nil }),
+		slices.DeleteFunc(vars, func(name string) bool { return cc.topVarIdents[name] != nil || cc.before.Vars[name] == "" }))
+	if len(e.parts) == 0 {
+		return err
+	}
+	return e
+}
+
+// declares reports whether the cell contains a declaration, even an unchanged one.
+func (pc *parsedCell) declares(key string) bool {
+	_, ok := pc.c.declaredAt[key+"/"+BaseFile]
+	return ok
+}
+
+// compileReplacing compiles a cell without the given variables, and without everything that it makes invalid.
+func (c *Compiler) compileReplacing(env *Env, src string, vars, alsoTouched []string) (*Unit, error) {
+	removed := map[string]bool{}
+	for _, n := range vars {
+		if env.Vars[n] != "" {
+			removed[n] = true
+		}
+	}
+	var first *staleError
+	for range maxStaleRounds {
+		pc := c.newParsedCell(env.without(removed), alsoTouched)
+		pc.replacing, pc.replaced = true, maps.Clone(removed)
+		u, err := pc.compile(src)
+		stale, ok := errors.AsType[*staleError](err)
+		switch {
+		case err == nil:
+			u.setBefore(env)
+			return u, nil
+		case !ok && first != nil && mentionsAny(first.mentioned, removed):
+			return nil, first.error // it explains why the cell cannot use that name
+		case !ok:
+			return nil, err
+		case first == nil:
+			first = stale
+		}
+		for _, part := range stale.parts {
+			removed[part] = true
+		}
+	}
+	return nil, first.error
+}
+
+// mentionsAny reports whether the identifiers include a name that one of the parts declares.
+func mentionsAny(identifiers, parts map[string]bool) bool {
+	for key := range parts {
+		for name := range strings.SplitSeq(key[strings.IndexByte(key, '.')+1:], ",") {
+			if identifiers[name] {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// setBefore makes env the namespace before the unit, which was compiled against a part of it. Values
+// can depend on the types and methods that are gone, so these count as changes of types.
+func (u *Unit) setBefore(env *Env) {
+	u.Before = env
+	for _, d := range env.Decls {
+		for _, n := range d.names {
+			if typ, _, _ := strings.Cut(n, "."); u.Env.Find(n) == nil && u.TypeChanges[typ] == "" && (d.Kind == KindType || d.Kind == KindMethod) {
+				u.TypeChanges[typ] = "1:1"
+			}
+		}
+	}
+}

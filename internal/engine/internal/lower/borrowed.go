@@ -1,0 +1,64 @@
+package lower
+
+import (
+	"go/ast"
+	"go/types"
+	"slices"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// For "type D time.Duration", yaegi uses the run-time type time.Duration. The packages fmt and json then find methods
+// that D does not have. This file finds the operands that the host must examine for that reason.
+
+// findDefinitions returns the type from which each declared type of a file is defined.
+func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type {
+	from := map[types.Type]types.Type{}
+	for n := range ast.Preorder(file) {
+		if spec, ok := n.(*ast.TypeSpec); ok && !spec.Assign.IsValid() && info.Defs[spec.Name] != nil {
+			from[info.Defs[spec.Name].Type()] = types.Unalias(info.TypeOf(spec.Type))
+		}
+	}
+	return from
+}
+
+// writeStruct replaces the name in "type B A" by the fields of A if that is a struct of the cell. Yaegi finds no fields
+// in B if A is local or is declared later. A struct that contains a recursive one stays, because it would get another form.
+func (l *lowerer) writeStruct(n *ast.TypeSpec) {
+	o := l.info.Defs[n.Name]
+	if o == nil || n.Assign.IsValid() {
+		return
+	}
+	from, isNamed := l.definedFrom[o.Type()].(*types.Named)
+	origin := types.Type(from)
+	for isNamed && l.definedFrom[origin] != nil {
+		origin = l.definedFrom[origin]
+	}
+	if _, isStruct := origin.(*types.Struct); isStruct && l.hasSource(origin) && !containsRecursion(origin) {
+		l.usesHelpers = true // a later cell can change the fields
+		n.Type = gosrc.MustParseExpr(l.typeSource(origin), n.Type.Pos())
+	}
+}
+
+// borrowsMethods reports whether t, or a type inside it, is defined from a type of another package.
+func (l *lowerer) borrowsMethods(t types.Type, seen map[types.Type]bool) bool {
+	t = types.Unalias(t)
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	in := func(part types.Type) bool { return l.borrowsMethods(part, seen) }
+	switch t := t.(type) {
+	case *types.Named:
+		from, isNamed := l.definedFrom[t].(*types.Named)
+		isForeign := isNamed && from.Obj().Pkg() != l.pkg && !types.IsInterface(from)
+		return isForeign || in(l.definedFrom[t])
+	case *types.Map:
+		return in(t.Key()) || in(t.Elem())
+	case interface{ Elem() types.Type }:
+		return in(t.Elem())
+	case *types.Struct:
+		return slices.ContainsFunc(slices.Collect(t.Fields()), func(f *types.Var) bool { return in(f.Type()) })
+	}
+	return false
+}

@@ -1,0 +1,187 @@
+package lower
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"go/types"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// A value in an empty interface can lack its tag: see tags.go. This file shows the host each operand whose type decides
+// a result, so that the host can refuse the cell if the name of that type is lost.
+
+// place returns a position as an argument for the host.
+func (l *lowerer) place(pos token.Pos) *ast.BasicLit {
+	p := l.fset.Position(pos)
+	return stringLiteral(fmt.Sprintf("%s:%d", p.Filename, p.Line), pos)
+}
+
+func stringLiteral(text string, pos token.Pos) *ast.BasicLit {
+	return &ast.BasicLit{Kind: token.STRING, ValuePos: pos, Value: strconv.Quote(text)}
+}
+
+// doubt passes an operand through a generated function that shows it to a function of the host, with its place and
+// further texts.
+func (l *lowerer) doubt(x *ast.Expr, check string, texts ...string) {
+	if len(l.declaredTypes()) > 0 {
+		l.showToHost(x, check, texts...)
+	}
+}
+
+// refuseAtStart refuses each cell that can reach a node before it runs, through a function of the host. RefuseHidden takes the
+// name of a type that compiled code sees wrongly as its detail, and RefuseResult takes what yaegi does.
+func (l *lowerer) refuseAtStart(n ast.Node, refuse, result, detail string) {
+	l.usesHelpers = true // each cell that reaches this code must see it again
+	l.refusals = append(l.refusals, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, refuse, l.place(n.Pos()).Value, result, detail))
+}
+
+// showToHost is doubt for an operand that matters even if the namespace declares no types.
+func (l *lowerer) showToHost(x *ast.Expr, check string, texts ...string) {
+	l.usesTags = true
+	call := hostName + "." + check + "(x, at"
+	for _, text := range texts {
+		call += ", " + strconv.Quote(text)
+	}
+	name, h := helperName("doubt", call)
+	l.addHelper(name, h, "func "+name+"(x interface{}, at string) interface{} { "+call+"); return x }")
+	t, pos := l.typeOf(*x), (*x).Pos()
+	*x = &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{*x, l.place(pos)}, Rparen: pos}
+	l.setType(*x, t)
+}
+
+// declaredTypes returns the concrete types of the namespace, and the local ones of the code.
+func (l *lowerer) declaredTypes() []types.Type {
+	l.usesHelpers = true // a later cell can declare more
+	if l.declared != nil {
+		return l.declared
+	}
+	l.declared = []types.Type{}
+	add := func(o types.Object) {
+		if n, ok := o.(*types.TypeName); ok && l.needsTag(n.Type()) {
+			l.declared = append(l.declared, n.Type())
+		}
+	}
+	for _, name := range l.pkg.Scope().Names() {
+		add(l.pkg.Scope().Lookup(name))
+	}
+	for _, o := range l.info.Defs {
+		add(o)
+	}
+	return l.declared
+}
+
+// pinDeclaredForms adds a definition without code if the declarations lowered so far depend on declaredTypes. Its hash
+// changes with their code, so that an engine loads them again.
+func (l *lowerer) pinDeclaredForms() {
+	if l.declared == nil {
+		return
+	}
+	forms := map[string]bool{}
+	for _, t := range l.declared {
+		forms[""] = true
+		if b, ok := t.Underlying().(*types.Basic); ok {
+			forms[b.Name()] = true
+		}
+	}
+	l.addHelper(gosrc.Reserved+"forms", gosrc.HashOf(append([]string{"forms"}, slices.Sorted(maps.Keys(forms))...)...), "")
+}
+
+// isFormOfDeclared reports whether a value of a type of the namespace can look like one of the concrete type t.
+func (l *lowerer) isFormOfDeclared(t types.Type) bool {
+	if n, isNamed := types.Unalias(t).(*types.Named); t == nil || (isNamed && n.Obj().Pkg() == l.pkg) {
+		return false
+	}
+	switch u := t.Underlying().(type) {
+	case *types.Basic:
+		return slices.ContainsFunc(l.declaredTypes(), func(d types.Type) bool { return types.Identical(d.Underlying(), types.Default(u)) })
+	case *types.Pointer, *types.Slice, *types.Array, *types.Map, *types.Struct, *types.Chan, *types.Signature:
+		return len(l.declaredTypes()) > 0
+	}
+	return false
+}
+
+// doubtAssertion rewrites the operand of an assertion or a type switch that tests for the listed types.
+func (l *lowerer) doubtAssertion(n *ast.TypeAssertExpr, list []ast.Expr) {
+	if !isEmpty(l.typeOf(n.X)) {
+		return
+	}
+	var names []string // in pairs: the names of a type and of its underlying type, or "" and the methods of an interface
+	for _, e := range list {
+		t := l.typeOf(e)
+		hasMethods := types.IsInterface(t) && !isEmpty(t)
+		switch {
+		case hasMethods:
+			var methods []string
+			for m := range t.Underlying().(*types.Interface).Methods() {
+				methods = append(methods, m.Name())
+			}
+			names = append(names, "", strings.Join(methods, " "))
+		case l.needsTag(t) || l.isFormOfDeclared(t):
+			names = append(names, l.typeName(t), l.typeName(t.Underlying()))
+		}
+	}
+	if names != nil {
+		l.doubt(&n.X, "DoubtAssertion", names...)
+	}
+}
+
+func (l *lowerer) doubtTypeSwitch(s *ast.TypeSwitchStmt) {
+	var list []ast.Expr
+	for _, c := range s.Body.List {
+		list = append(list, c.(*ast.CaseClause).List...)
+	}
+	switch a := s.Assign.(type) {
+	case *ast.AssignStmt:
+		l.doubtAssertion(ast.Unparen(a.Rhs[0]).(*ast.TypeAssertExpr), list)
+	case *ast.ExprStmt:
+		l.doubtAssertion(ast.Unparen(a.X).(*ast.TypeAssertExpr), list)
+	}
+}
+
+// comparesWithForm reports whether x is an empty interface, and y can look like a type of the namespace.
+func (l *lowerer) comparesWithForm(x, y types.Type) bool {
+	return isEmpty(x) && l.isFormOfDeclared(y)
+}
+
+// doubtText rewrites an operand for package fmt, json or template. use is the function of the host that prepares it.
+func (l *lowerer) doubtText(x *ast.Expr, use string, texts ...string) {
+	if t := l.typeOf(*x); isEmpty(t) || !types.IsInterface(t) || use == "Opened" {
+		l.doubt(x, "Doubt"+use, texts...)
+	}
+}
+
+// doubtList rewrites the list of operands that follows a format.
+func (l *lowerer) doubtList(list *ast.Expr, format ast.Expr) {
+	if len(l.declaredTypes()) > 0 {
+		l.usesTags = true
+		*list = hostCall("DoubtList", *list, l.place((*list).Pos()), format)
+	}
+}
+
+// doubtKeyParts rewrites a key of a map whose keys are structs or arrays with empty interfaces inside.
+func (l *lowerer) doubtKeyParts(x *ast.Expr, key types.Type) {
+	if !hasEmptyPart(key) || len(l.declaredTypes()) == 0 {
+		return
+	}
+	l.usesTags = true
+	if !l.isGlobal(key) {
+		l.unseenKeys = append(l.unseenKeys, l.place((*x).Pos()).Value)
+		return
+	}
+	text := l.typeSource(key)
+	if lit, ok := (*x).(*ast.CompositeLit); ok && lit.Type == nil {
+		lit.Type = gosrc.MustParseExpr(text, lit.Pos())
+	}
+	name, h := helperName("doubtKey", text)
+	l.addHelper(name, h, fmt.Sprintf("func %[1]s(x %[2]s, at string) %[2]s { var v interface{} = x; %[3]s.DoubtKey(v, at, \"\"); return x }",
+		name, text, hostName))
+	pos := (*x).Pos()
+	*x = &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{*x, l.place(pos)}, Rparen: pos}
+	l.setType(*x, key)
+}

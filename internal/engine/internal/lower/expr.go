@@ -1,0 +1,134 @@
+package lower
+
+import (
+	"go/ast"
+	"go/token"
+	"go/types"
+	"strings"
+
+	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// lowerExpr rewrites an expression after its children.
+func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
+	if n := cur.Node(); n != nil {
+		l.at = n.Pos()
+	}
+	switch n := cur.Node().(type) {
+	case *ast.CallExpr:
+		l.lowerCall(cur, n)
+	case *ast.ParenExpr:
+		if l.info.Types[n].IsNil() { // yaegi recognises only the name
+			cur.Replace(n.X)
+		}
+	case *ast.BinaryExpr:
+		l.lowerBinary(n)
+	case *ast.AssignStmt:
+		l.lowerAssignedValues(n)
+	case *ast.ValueSpec:
+		if n.Type == nil {
+			l.convertDeclaredFuncs(n.Values)
+		}
+	case *ast.IncDecStmt:
+		l.lowerIncDec(cur, n)
+	case *ast.UnaryExpr:
+		l.lowerAddressOf(cur, n)
+	case *ast.StarExpr:
+		l.checkIndirection(cur, n)
+	case *ast.CompositeLit:
+		l.writeAddressOf(cur, n)
+		l.checkMapValues(n)
+	case *ast.IndexExpr:
+		l.typeNilKey(n)
+		l.writeIndirection(n)
+	case *ast.SelectorExpr:
+		if cur.Name() != "Fun" {
+			l.doubtOptional(n, nil)
+		}
+		l.writeEmbeddedFields(cur, n)
+		l.lowerMethodExpr(cur, n)
+		l.lowerMethodValue(cur, n)
+		l.keepMethodsOfField(cur, n)
+	case *ast.TypeAssertExpr:
+		if n.Type != nil {
+			l.refuseAssertionTarget(n.Type)
+		}
+		l.refuseLostAssertion(n)
+		if n.Type != nil {
+			l.lowerAssertion(cur, n)
+		}
+	case *ast.TypeSwitchStmt:
+		for _, c := range n.Body.List {
+			for _, x := range c.(*ast.CaseClause).List {
+				l.refuseAssertionTarget(x)
+			}
+		}
+		l.refuseLostCases(n)
+	case *ast.TypeSpec:
+		l.refuseTypeSpec(n)
+		l.writeStruct(n)
+	case *ast.StructType:
+		l.refuseStructType(n)
+	case *ast.MapType:
+		if t := l.typeOf(n.Key); t != nil && isDeclaredInterface(t, l.pkg) {
+			l.refuse(n.Pos(), "a map whose key type is an interface with methods", cannotRun)
+		}
+	}
+	return l.err == nil
+}
+
+func (l *lowerer) lowerAssignedValues(n *ast.AssignStmt) {
+	switch n.Tok {
+	case token.SHL_ASSIGN, token.SHR_ASSIGN:
+		l.checkShiftCount(&n.Rhs[0])
+	case token.QUO_ASSIGN:
+		l.hideZero(&n.Rhs[0])
+	case token.DEFINE:
+		l.convertDeclaredFuncs(n.Rhs)
+	}
+}
+
+// convertDeclaredFuncs turns the declared functions among the values of new variables into function values. Such a variable
+// would share its type with the declaration, and yaegi damages that type when a function returns the variable.
+func (l *lowerer) convertDeclaredFuncs(values []ast.Expr) {
+	for i, x := range values {
+		if f := l.declaredFunc(x); f != nil {
+			values[i] = callFunc(l.identityFunc(f.Type()), x, x.Pos())
+			l.setType(values[i], f.Type())
+		}
+	}
+}
+
+func (l *lowerer) lowerCall(cur *astutil.Cursor, n *ast.CallExpr) {
+	id, ok := ast.Unparen(n.Fun).(*ast.Ident)
+	if ok {
+		if b, ok := l.info.Uses[id].(*types.Builtin); ok {
+			n.Fun = id // yaegi accepts no parentheses
+			l.lowerBuiltin(cur, n, b.Name())
+			return
+		}
+		if strings.HasPrefix(id.Name, gosrc.Reserved+libraryMin+"_") {
+			l.lowerBuiltin(cur, n, "min")
+			return
+		}
+		if f, ok := l.info.Uses[id].(*types.Func); ok {
+			_, deferred := cur.Parent().(*ast.DeferStmt)
+			l.keepNegativeZero(n, id, f.Signature(), deferred)
+		}
+	}
+	if sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok {
+		l.doubtOptional(sel, n)
+	}
+	l.lowerVariadic(cur, n)
+	l.lowerInterfaceConversion(cur, n)
+	if sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok {
+		if b, ok := l.info.Uses[sel.Sel].(*types.Builtin); ok { // constant results have already been replaced by literals
+			l.refuse(n.Pos(), "unsafe."+b.Name()+" of this type", "its value is not a constant")
+		}
+	}
+	if sel, ok := n.Fun.(*ast.SelectorExpr); ok {
+		l.lowerPackageCall(n, sel)
+	}
+}

@@ -1,0 +1,256 @@
+package lower
+
+import (
+	"fmt"
+	"go/ast"
+	"go/constant"
+	"go/token"
+	"go/types"
+
+	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// lowerBinary lowers shifts and comparisons.
+func (l *lowerer) lowerBinary(n *ast.BinaryExpr) {
+	switch n.Op {
+	case token.SHL, token.SHR:
+		l.typeShiftedConstant(n)
+		l.checkShiftCount(&n.Y)
+	case token.QUO:
+		l.hideZero(&n.Y)
+	case token.EQL, token.NEQ:
+		if l.info.Types[n.X].IsNil() { // yaegi expects it on the right
+			n.X, n.Y = n.Y, n.X
+		}
+		l.compareParts(n)
+		l.unifyOperandTypes(n)
+		l.compareInHost(n)
+		l.compareBoxes(n)
+	}
+}
+
+// lowerIncDec replaces ++ and -- of a uintptr, at which yaegi would end the function silently.
+func (l *lowerer) lowerIncDec(cur *astutil.Cursor, n *ast.IncDecStmt) {
+	if l.underlying(n.X) != types.Typ[types.Uintptr] {
+		return
+	}
+	op := map[token.Token]token.Token{token.INC: token.ADD_ASSIGN, token.DEC: token.SUB_ASSIGN}[n.Tok]
+	one := &ast.BasicLit{Kind: token.INT, ValuePos: n.TokPos, Value: "1"}
+	cur.Replace(&ast.AssignStmt{Lhs: []ast.Expr{n.X}, TokPos: n.TokPos, Tok: op, Rhs: []ast.Expr{one}})
+}
+
+// checkShiftCount lets the host panic if the count of a shift is negative. Yaegi would take it for a large one.
+func (l *lowerer) checkShiftCount(count *ast.Expr) {
+	b, ok := l.underlying(*count).(*types.Basic)
+	if !ok || b.Info()&(types.IsUnsigned|types.IsUntyped) != 0 || l.isConstant(*count) {
+		return
+	}
+	*count = hostCall("ShiftCount", callFunc("int64", *count, (*count).Pos()))
+	l.setType(*count, types.Typ[types.Uint64])
+}
+
+// hideZero passes a divisor through a function if it is zero, because yaegi rejects that for floating-point numbers too.
+func (l *lowerer) hideZero(divisor *ast.Expr) {
+	lit, ok := ast.Unparen(*divisor).(*ast.BasicLit)
+	if !ok {
+		return
+	}
+	if t := l.typeOf(lit); t != nil && constant.Sign(constant.MakeFromLiteral(lit.Value, lit.Kind, 0)) == 0 {
+		*divisor = callFunc(l.identityFunc(t), lit, lit.Pos())
+		l.setType(*divisor, t)
+	}
+}
+
+// typeShiftedConstant writes the type of a shifted constant, because yaegi cannot infer it.
+func (l *lowerer) typeShiftedConstant(n *ast.BinaryExpr) {
+	lit, ok := ast.Unparen(n.X).(*ast.BasicLit)
+	if !ok {
+		return
+	}
+	t := types.Default(l.typeOf(n))
+	value := constant.ToInt(constant.MakeFromLiteral(lit.Value, lit.Kind, 0))
+	n.X = callFunc(l.typeSource(t), &ast.BasicLit{Kind: token.INT, ValuePos: lit.Pos(), Value: value.ExactString()}, lit.Pos())
+	l.setType(n.X, t)
+}
+
+// unifyOperandTypes converts an operand of a comparison so that both have the same named type.
+func (l *lowerer) unifyOperandTypes(n *ast.BinaryExpr) {
+	x, y := l.typeOf(n.X), l.typeOf(n.Y)
+	if x == nil || y == nil {
+		return
+	}
+	if isDeclaredInterface(x, l.pkg) && !l.info.Types[n.Y].IsNil() || isDeclaredInterface(y, l.pkg) && !l.info.Types[n.X].IsNil() {
+		l.refuse(n.OpPos, "comparing values of an interface with methods", "the engine yaegi does not support it: compare the values inside")
+	}
+	if types.Identical(x, y) {
+		l.compareCallResults(n, x)
+		return
+	}
+	if types.IsInterface(x) || types.IsInterface(y) || x == types.Typ[types.UntypedNil] || y == types.Typ[types.UntypedNil] {
+		return
+	}
+	switch a := x.Underlying().(type) {
+	case *types.Array:
+	case *types.Chan:
+		if a.Dir() == types.SendRecv {
+			n.X = l.convert(n.X, y)
+		} else {
+			n.Y = l.convert(n.Y, x)
+		}
+		return
+	default:
+		return
+	}
+	if _, named := x.(*types.Named); named {
+		n.Y = l.convert(n.Y, x)
+	} else {
+		n.X = l.convert(n.X, y)
+	}
+}
+
+// convert returns the conversion of an expression to a type.
+func (l *lowerer) convert(x ast.Expr, t types.Type) ast.Expr {
+	pos := x.Pos()
+	typ := &ast.ParenExpr{Lparen: pos, X: gosrc.MustParseExpr(l.typeSource(t), pos), Rparen: pos}
+	c := &ast.CallExpr{Fun: typ, Lparen: pos, Args: []ast.Expr{x}, Rparen: pos}
+	l.setType(c, t)
+	return c
+}
+
+// compareCallResults compares arrays and structs that calls return in a generated function, because
+// yaegi has no memory for the two results.
+func (l *lowerer) compareCallResults(n *ast.BinaryExpr, t types.Type) {
+	switch t.Underlying().(type) {
+	case *types.Array, *types.Struct:
+	default:
+		return
+	}
+	if !containsCall(n.X) && !containsCall(n.Y) {
+		return
+	}
+	name := l.generate("same", fmt.Sprintf("(a, b %s) bool { return a == b }", l.typeSource(t)), t)
+	pos := n.X.Pos()
+	same := &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{n.X, n.Y}, Rparen: pos}
+	l.setType(same, types.Typ[types.Bool])
+	n.X, n.Y = same, ident("true", pos)
+}
+
+// lowerAddressOf replaces &*p by a call that checks p, because yaegi rejects many operands there.
+func (l *lowerer) lowerAddressOf(cur *astutil.Cursor, n *ast.UnaryExpr) {
+	// Without the name of the type, the operation stays. Yaegi runs it correctly or fails.
+	if star, ok := ast.Unparen(n.X).(*ast.StarExpr); ok && n.Op == token.AND && l.hasSource(l.typeOf(n)) {
+		cur.Replace(l.checkedPointer(star.X, l.typeOf(n)))
+	}
+}
+
+// checkIndirection checks a pointer to a string or to an interface of the cell, which yaegi would read even if it is nil.
+func (l *lowerer) checkIndirection(cur *astutil.Cursor, n *ast.StarExpr) {
+	tv := l.info.Types[n]
+	if !tv.IsValue() || cur.Name() == "Lhs" {
+		return
+	}
+	if l.isCellInterface(tv.Type) || tv.Type.Underlying() == types.Typ[types.String] {
+		n.X = l.checkedPointer(n.X, types.NewPointer(tv.Type))
+	}
+}
+
+// checkedPointer returns an expression for the pointer p of type t that panics if p is nil.
+func (l *lowerer) checkedPointer(p ast.Expr, t types.Type) ast.Expr {
+	code := fmt.Sprintf("(p %[1]s) %[1]s { if p == nil { %[2]s.PanicNil() }; return p }", l.typeSource(t), hostName)
+	call := callFunc(l.generate("checked", code, t), p, p.Pos())
+	l.setType(call, t)
+	return call
+}
+
+// writeIndirection replaces p[i] by (*p)[i], because yaegi cannot take the address of the short form.
+func (l *lowerer) writeIndirection(n *ast.IndexExpr) {
+	if p, ok := l.underlying(n.X).(*types.Pointer); ok {
+		n.X = &ast.ParenExpr{Lparen: n.X.Pos(), X: &ast.StarExpr{Star: n.X.Pos(), X: n.X}, Rparen: n.X.End()}
+		l.setType(n.X, p.Elem())
+	}
+}
+
+// checkMapValues passes the values *p of a map literal through a function. For a nil pointer, yaegi would omit the entry.
+func (l *lowerer) checkMapValues(n *ast.CompositeLit) {
+	m, ok := l.underlying(n).(*types.Map)
+	if !ok || types.IsInterface(m.Elem()) {
+		return
+	}
+	for _, element := range n.Elts {
+		pair := element.(*ast.KeyValueExpr)
+		if _, isIndirection := ast.Unparen(pair.Value).(*ast.StarExpr); isIndirection {
+			pair.Value = l.copied(pair.Value, l.typeOf(pair.Value))
+		}
+	}
+}
+
+// writeAddressOf writes the omitted &T of an element of type *T, which yaegi understands only for structs.
+func (l *lowerer) writeAddressOf(cur *astutil.Cursor, n *ast.CompositeLit) {
+	p, ok := l.underlying(n).(*types.Pointer)
+	if !ok {
+		return
+	}
+	if _, isStruct := p.Elem().Underlying().(*types.Struct); isStruct {
+		return
+	}
+	n.Type = gosrc.MustParseExpr(l.typeSource(p.Elem()), n.Pos())
+	l.setType(n, p.Elem())
+	cur.Replace(&ast.UnaryExpr{OpPos: n.Pos(), Op: token.AND, X: n})
+}
+
+// typeNilKey converts a nil map key to the key type.
+func (l *lowerer) typeNilKey(n *ast.IndexExpr) {
+	if !l.info.Types[n.Index].IsNil() || l.typeOf(n.X) == nil {
+		return
+	}
+	m, ok := l.typeOf(n.X).Underlying().(*types.Map)
+	if !ok || types.IsInterface(m.Key()) {
+		return
+	}
+	n.Index = l.convert(n.Index, m.Key())
+}
+
+// lowerInterfaceConversion converts a value to an interface by passing it to a generated function.
+// Yaegi would skip the conversion, and use the value itself.
+func (l *lowerer) lowerInterfaceConversion(cur *astutil.Cursor, n *ast.CallExpr) {
+	tv, ok := l.info.Types[n.Fun]
+	if !ok || !tv.IsType() || len(n.Args) != 1 || l.info.Types[n.Args[0]].IsNil() {
+		return
+	}
+	changesNothing := isEmpty(tv.Type) && isEmpty(l.typeOf(n.Args[0]))
+	if types.IsInterface(tv.Type) && !changesNothing {
+		l.callHelper(cur, n, l.identityFunc(tv.Type))
+	}
+}
+
+// compareInHost lets the host compare the values of a standard interface. Yaegi wraps the values of the cell's types
+// in structs that cannot be compared.
+func (l *lowerer) compareInHost(n *ast.BinaryExpr) {
+	iface := l.typeOf(n.X)
+	if !l.isStandardInterface(iface) {
+		iface = l.typeOf(n.Y)
+	}
+	if !l.isStandardInterface(iface) {
+		return
+	}
+	operands := []ast.Expr{n.X, n.Y}
+	for i, x := range operands {
+		if l.isStandardInterface(l.typeOf(x)) {
+			continue
+		}
+		converted, ok := l.toStandardInterface(x, l.typeOf(x), iface)
+		if !ok {
+			return
+		}
+		operands[i] = converted
+	}
+	l.compareByCall(n, hostCall("Equal", operands...))
+}
+
+// compareByCall replaces the operands of a comparison by a call that reports whether they are equal.
+func (l *lowerer) compareByCall(n *ast.BinaryExpr, equal ast.Expr) {
+	n.X, n.Y = equal, ident("true", n.X.Pos())
+	l.setType(n.X, types.Typ[types.Bool])
+}

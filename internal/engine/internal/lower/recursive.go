@@ -1,0 +1,129 @@
+package lower
+
+import (
+	"fmt"
+	"go/ast"
+	"go/types"
+	"maps"
+	"slices"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// Yaegi makes the run-time type of a struct when it first needs it. If the struct refers to itself and is first needed as
+// a part of another struct, some of its fields keep a placeholder as their type. This file declares a variable directly
+// after such a struct, so that the struct is first needed by itself.
+
+// firstUses returns the source of these variables for the named types of the package.
+func (l *lowerer) firstUses(names ...string) (code string) {
+	for _, name := range names {
+		o, ok := l.pkg.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !l.needsFirstUse(o) {
+			continue
+		}
+		parts := structsBehind(o.Type()) // they can be declared later, and must come first
+		slices.SortStableFunc(parts, func(a, b types.Type) int { return len(structsBehind(a)) - len(structsBehind(b)) })
+		for i, t := range parts {
+			if part := t.(*types.Named).Obj(); l.needsFirstUse(part) {
+				code += fmt.Sprintf("\nvar %sfirst%d_%s %s", gosrc.Reserved, i, name, part.Name())
+			}
+		}
+	}
+	return code
+}
+
+// localFirstUses is firstUses for a declaration in a function.
+func (l *lowerer) localFirstUses(g *ast.GenDecl) (list []ast.Stmt) {
+	for _, spec := range g.Specs {
+		name := spec.(*ast.TypeSpec).Name
+		if o, ok := l.info.Defs[name].(*types.TypeName); ok && l.needsFirstUse(o) {
+			list = append(list, declareVar(l.newTemp(g.End()), name.Name, nil))
+		}
+	}
+	return list
+}
+
+// needsFirstUse reports whether a struct gets such a variable. Yaegi repairs a placeholder in a function type by making the
+// types in it again, and it never repairs one in the key of a map. The variable would do harm to both structs.
+func (l *lowerer) needsFirstUse(o *types.TypeName) bool {
+	if !refersOnlyToItself(o) {
+		return false
+	}
+	others := slices.Collect(maps.Values(l.info.Defs))
+	for _, name := range l.pkg.Scope().Names() {
+		others = append(others, l.pkg.Scope().Lookup(name))
+	}
+	return !slices.ContainsFunc(others, func(other types.Object) bool {
+		_, isType := other.(*types.TypeName)
+		return isType && (isHarmedBy(o.Type(), other.Type()) || isHarmedBy(other.Type(), o.Type()))
+	})
+}
+
+// isHarmedBy reports whether the struct other refers to itself, and has a field that mentions t in one of these places.
+func isHarmedBy(t, other types.Type) bool {
+	s, ok := other.Underlying().(*types.Struct)
+	if !ok || !leadsTo(s, other) || !leadsTo(t.Underlying(), t) {
+		return false
+	}
+	return slices.ContainsFunc(partTypes(s), func(field types.Type) bool {
+		switch u := field.Underlying().(type) {
+		case *types.Signature:
+			return t != other && leadsTo(u, t)
+		case *types.Map:
+			return leadsTo(u.Key(), t)
+		}
+		return false
+	})
+}
+
+// leadsTo reports whether a type mentions the named struct to, directly or through other structs.
+func leadsTo(from, to types.Type) bool { return slices.Contains(structsBehind(from), to) }
+
+// structsBehind returns the named structs that a type mentions, directly or through other structs.
+func structsBehind(from types.Type) []types.Type {
+	list := mentionedStructs(from)
+	for i := 0; i < len(list); i++ {
+		for _, t := range mentionedStructs(list[i].Underlying()) {
+			if !slices.Contains(list, t) {
+				list = append(list, t)
+			}
+		}
+	}
+	return list
+}
+
+// refersOnlyToItself reports whether a struct refers to itself, and no other struct that it mentions refers back to it.
+func refersOnlyToItself(o *types.TypeName) bool {
+	if _, isStruct := o.Type().Underlying().(*types.Struct); !isStruct || o.IsAlias() {
+		return false
+	}
+	parts := mentionedStructs(o.Type().Underlying())
+	if !slices.Contains(parts, o.Type()) {
+		return false
+	}
+	return !slices.ContainsFunc(parts, func(t types.Type) bool { return t != o.Type() && leadsTo(t, o.Type()) })
+}
+
+// mentionedStructs returns the named structs of the namespace that a type mentions, except through one of them.
+func mentionedStructs(t types.Type) (list []types.Type) {
+	seen := map[*types.Named]bool{}
+	w := &gosrc.TypeWriter{Param: func(*gosrc.TypeWriter, *types.TypeParam) {}, Bad: func(types.Type) {}}
+	w.Named = func(w *gosrc.TypeWriter, n *types.Named) {
+		if seen[n] || n.Obj().Pkg() == nil || n.Obj().Pkg().Path() != "main" || types.IsInterface(n) {
+			return
+		}
+		seen[n] = true
+		if _, isStruct := n.Underlying().(*types.Struct); isStruct {
+			list = append(list, n)
+		} else {
+			w.WriteType(n.Underlying())
+		}
+	}
+	w.WriteType(t)
+	return list
+}
+
+// containsRecursion reports whether t leads to a struct that refers to itself.
+func containsRecursion(t types.Type) bool {
+	return slices.ContainsFunc(structsBehind(t), func(s types.Type) bool { return leadsTo(s.Underlying(), s) })
+}

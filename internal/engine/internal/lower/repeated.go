@@ -1,0 +1,83 @@
+package lower
+
+import (
+	"go/ast"
+	"go/token"
+	"go/types"
+	"strconv"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// Yaegi has one piece of memory for each expression in a call of a function. This file corrects the expressions that
+// need new memory when they run again.
+
+// renewLiterals replaces &T{…} by &[]T{T{…}}[0] under a node, unless T is a struct.
+func (l *lowerer) renewLiterals(root ast.Node) {
+	for n := range ast.Preorder(root) {
+		address, ok := n.(*ast.UnaryExpr)
+		if !ok || address.Op != token.AND {
+			continue
+		}
+		lit, ok := ast.Unparen(address.X).(*ast.CompositeLit)
+		if _, isStruct := l.underlying(address.X).(*types.Struct); !ok || isStruct {
+			continue
+		}
+		pos := lit.Pos()
+		number := func(i int64) ast.Expr {
+			return &ast.BasicLit{Kind: token.INT, ValuePos: pos, Value: strconv.FormatInt(i, 10)}
+		}
+		if written, ok := lit.Type.(*ast.ArrayType); ok && written.Len != nil { // the length may be "..."
+			written.Len = number(l.underlying(lit).(*types.Array).Len())
+		}
+		list := &ast.CompositeLit{Type: &ast.ArrayType{Lbrack: pos, Elt: gosrc.CopyTree(lit.Type, nil)}, Lbrace: pos, Elts: []ast.Expr{lit}, Rbrace: pos}
+		address.X = &ast.IndexExpr{X: list, Lbrack: pos, Index: number(0), Rbrack: pos}
+	}
+}
+
+// zeroMisses follows each definition v, ok := m[k] or v, ok := x.(T) in a list by a statement that sets v to zero unless
+// ok is true. Yaegi would leave the last value that it has found.
+func (s *stmtLowerer) zeroMisses(list []ast.Stmt) (out []ast.Stmt) {
+	if !s.mayRepeat() {
+		return list
+	}
+	for _, st := range list {
+		out = append(out, st)
+		value, found, source := commaOK(st)
+		results, isTuple := s.l.typeOf(source).(*types.Tuple)
+		if !isTuple || value.Name == "_" {
+			continue
+		}
+		if found.Name == "_" {
+			found.Name = s.l.newTemp(found.Pos()).Name
+		}
+		var zero ast.Stmt = &ast.ExprStmt{X: hostCall("Zero", addressOf(value))}
+		if lit := zeroLiteral(results.At(0).Type(), value.Pos()); lit != nil {
+			zero = assign(copyIdent(value), lit)
+		}
+		out = append(out, ifThen(not(copyIdent(found)), zero))
+	}
+	return out
+}
+
+// commaOK returns the parts of a statement that defines two variables by an index or an assertion. They are nil for other
+// statements.
+func commaOK(st ast.Stmt) (value, found *ast.Ident, source ast.Expr) {
+	switch x := st.(type) {
+	case *ast.AssignStmt:
+		if x.Tok == token.DEFINE && len(x.Lhs) == 2 && len(x.Rhs) == 1 {
+			value, found, source = x.Lhs[0].(*ast.Ident), x.Lhs[1].(*ast.Ident), x.Rhs[0]
+		}
+	case *ast.DeclStmt:
+		for _, spec := range x.Decl.(*ast.GenDecl).Specs {
+			if vs, ok := spec.(*ast.ValueSpec); ok && len(vs.Names) == 2 && len(vs.Values) == 1 {
+				value, found, source = vs.Names[0], vs.Names[1], vs.Values[0]
+			}
+		}
+	}
+	switch ast.Unparen(source).(type) {
+	case *ast.IndexExpr, *ast.TypeAssertExpr:
+		return value, found, source
+	}
+	return nil, nil, nil
+}

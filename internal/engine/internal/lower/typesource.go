@@ -1,0 +1,109 @@
+package lower
+
+import (
+	"go/types"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/internal/engine/internal/gosrc"
+	"farm/internal/engine/typeinfo"
+	"farm/internal/engine/typeinfo/packages"
+)
+
+// Many rewritings must write a type. None of them can give up for lack of its name: typeSource either returns the name or
+// refuses the cell. It can write local types, types whose names are hidden (see rename.go), and types of packages that the
+// namespace does not import.
+
+// typeSource returns the source of a type for the place that is being lowered. It refuses the cell if there is none.
+func (l *lowerer) typeSource(t types.Type) string {
+	text, hidden, _ := l.writeType(t)
+	if hidden != nil {
+		l.refuse(l.at, "this use of the type "+hidden.String(), "the engine yaegi needs its name, which a cell cannot write: use --engine vm")
+		return "int" // the code is never printed
+	}
+	return text
+}
+
+// hasSource reports whether typeSource can write a type.
+func (l *lowerer) hasSource(t types.Type) bool {
+	_, hidden, _ := l.writeType(t)
+	return hidden == nil
+}
+
+// isGlobal reports whether a declaration of the package can mention all of the given types.
+func (l *lowerer) isGlobal(list ...types.Type) bool {
+	return !slices.ContainsFunc(list, func(t types.Type) bool {
+		_, hidden, local := l.writeType(t)
+		return hidden != nil || local
+	})
+}
+
+// writeType returns the source of a type, a part of it that has no source or nil, and whether it mentions a local type.
+func (l *lowerer) writeType(t types.Type) (text string, hidden types.Type, local bool) {
+	w := &gosrc.TypeWriter{
+		Param: func(_ *gosrc.TypeWriter, t *types.TypeParam) { hidden = t },
+		Bad:   func(t types.Type) { hidden = t },
+	}
+	w.Named = func(w *gosrc.TypeWriter, t *types.Named) {
+		o := t.Obj()
+		switch {
+		case o.Pkg() == nil || o.Pkg().Path() == "main":
+			local = local || isLocal(o)
+			w.WriteString(l.nameOf(o))
+		case o.Exported() && t.TypeArgs().Len() == 0 && l.canImport(o):
+			w.WriteString(l.packageName(o.Pkg().Path()) + "." + o.Name())
+		default:
+			hidden = t
+		}
+	}
+	w.WriteType(t)
+	return w.String(), hidden, local
+}
+
+// canImport reports whether yaegi has a type of another package.
+func (l *lowerer) canImport(o *types.TypeName) bool {
+	path := o.Pkg().Path()
+	isAllowed := slices.Contains(packages.Allowed, path) && !slices.Contains(packages.VMOnly, path)
+	isImported := l.packageName(path) != reservedName(path)
+	return (isAllowed || isImported) && !typeinfo.MissingInYaegi(path, o.Name())
+}
+
+// packageName returns the local name of a package in lowered code.
+func (l *lowerer) packageName(path string) string {
+	for _, name := range slices.Sorted(maps.Keys(l.imports)) {
+		if l.imports[name] == path {
+			return name
+		}
+	}
+	return reservedName(path)
+}
+
+// reservedPrefix begins the local name of a package that the namespace does not import.
+const reservedPrefix = gosrc.Reserved + "p_"
+
+var pathToName = strings.NewReplacer("/", "_", ".", "_")
+
+func reservedName(path string) string { return reservedPrefix + pathToName.Replace(path) }
+
+// reservedPath returns the path of the allowed package for a result of reservedName, or "" for another name.
+func reservedPath(name string) string {
+	if !strings.HasPrefix(name, reservedPrefix) {
+		return ""
+	}
+	if i := slices.IndexFunc(packages.Allowed, func(path string) bool { return reservedName(path) == name }); i >= 0 {
+		return packages.Allowed[i]
+	}
+	return ""
+}
+
+// generate returns an expression for a function whose source, after the keyword, is code. It is the name of a new
+// declaration, or a function literal if one of the types that the code mentions is local.
+func (l *lowerer) generate(what, code string, mentioned ...types.Type) string {
+	if !l.isGlobal(mentioned...) {
+		return "func" + code
+	}
+	name, h := helperName(what, code)
+	l.addHelper(name, h, "func "+name+code)
+	return name
+}

@@ -1,0 +1,108 @@
+package lower
+
+import (
+	"fmt"
+	"go/ast"
+	"go/types"
+	"slices"
+
+	"farm/internal/engine/internal/gosrc"
+)
+
+// When yaegi calls a declared function, it skips each argument that equals zero, and so a negative zero loses its sign.
+// It does not do that for an interface, a variadic parameter, a method or a function value. So the body of a function
+// with floating-point parameters moves to a second function, which has interfaces in their place:
+//
+//	func f(x float64) { __exact_f(x) }
+//	func __exact_f(__p0 interface{}) { x := __p0.(float64); … }
+
+// exactPrefix begins the name of the second function.
+const exactPrefix = gosrc.Reserved + "exact_"
+
+// losesSign reports whether parameter i of a declared function would lose the sign of a zero.
+func losesSign(sig *types.Signature, i int) bool {
+	return i < sig.Params().Len() && holdsFloat(sig.Params().At(i).Type())
+}
+
+func losesSigns(sig *types.Signature) bool {
+	return slices.ContainsFunc(slices.Collect(sig.Params().Variables()), func(v *types.Var) bool { return holdsFloat(v.Type()) })
+}
+
+// moveToExactFunc turns a lowered function into its second function, and returns the source of the first. It returns ""
+// for other declarations.
+func (l *lowerer) moveToExactFunc(decl ast.Decl) string {
+	n, ok := decl.(*ast.FuncDecl)
+	if !ok {
+		return ""
+	}
+	f, ok := l.info.Defs[n.Name].(*types.Func)
+	if !ok || f.Signature().Recv() != nil || !losesSigns(f.Signature()) {
+		return ""
+	}
+	sig, name, pos := f.Signature(), n.Name.Name, n.Body.Lbrace
+	var fields []*ast.Field
+	var start []ast.Stmt
+	for _, field := range n.Type.Params.List {
+		for _, id := range field.Names {
+			typ := gosrc.CopyTree(field.Type, nil)
+			if losesSign(sig, len(fields)) {
+				param := l.newTemp(id.Pos())
+				if id.Name != "_" {
+					start = append(start, define(ident(id.Name, pos), &ast.TypeAssertExpr{X: ident(param.Name, pos), Type: gosrc.CopyTree(typ, nil)}))
+				}
+				id, typ = param, gosrc.MustParseExpr("interface{}", id.Pos())
+			}
+			fields = append(fields, &ast.Field{Names: []*ast.Ident{id}, Type: typ})
+		}
+	}
+	n.Name, n.Type.Params.List = ident(exactPrefix+name, n.Name.Pos()), fields
+	n.Body.List = append(start, n.Body.List...)
+	params, args := l.paramList(sig)
+	return fmt.Sprintf("\nfunc %s(%s) %s { %s }", name, params, l.resultList(sig), returning(sig, n.Name.Name+"("+args+")"))
+}
+
+// keepNegativeZero rewrites the call of a declared function so that its arguments keep their signs.
+func (l *lowerer) keepNegativeZero(n *ast.CallExpr, id *ast.Ident, sig *types.Signature, deferred bool) {
+	if !losesSigns(sig) {
+		return
+	}
+	if slices.ContainsFunc(n.Args, l.hasSeveralResults) {
+		if !deferred { // yaegi defers a function value
+			n.Fun = l.convert(n.Fun, sig)
+		}
+		return
+	}
+	id.Name = exactPrefix + id.Name
+	for i, a := range n.Args {
+		if losesSign(sig, i) && (l.isConstant(a) || l.types[a] != nil) { // the type of a constant may be gone
+			n.Args[i] = l.convert(a, sig.Params().At(i).Type())
+		}
+	}
+}
+
+func (l *lowerer) isConstant(x ast.Expr) bool {
+	_, literal := x.(*ast.BasicLit)
+	return literal || l.info.Types[x].Value != nil
+}
+
+// exactParam returns the parameter and the first statement of a generated function that receives its argument in the
+// variable v.
+func exactParam(t types.Type, text string) (param, start string) {
+	if holdsFloat(t) {
+		return "list ..." + text, "v := list[0]; "
+	}
+	return "v " + text, ""
+}
+
+// holdsFloat reports whether the memory of a value contains a floating-point or complex number.
+func holdsFloat(t types.Type) bool {
+	switch u := t.Underlying().(type) {
+	case *types.Basic:
+		return u.Info()&(types.IsFloat|types.IsComplex) != 0
+	case *types.Array:
+		return holdsFloat(u.Elem())
+	case *types.Struct:
+		return slices.ContainsFunc(slices.Collect(u.Fields()), func(f *types.Var) bool { return holdsFloat(f.Type()) })
+	}
+	return false
+}

@@ -1,0 +1,130 @@
+package vm_test
+
+import (
+	"errors"
+	"runtime"
+	"strings"
+	"testing"
+
+	"farm/internal/engine/vm"
+)
+
+// starts has the ways to run the function f in a new goroutine that belongs to the group wg.
+var starts = map[string]string{
+	"go statement":    "wg.Add(1); go func() { f(); wg.Done() }()",
+	"WaitGroup.Go":    "wg.Go(f)",
+	"method value":    "start := wg.Go; start(f)",
+	"time.AfterFunc":  "wg.Add(1); time.AfterFunc(0, func() { f(); wg.Done() })",
+	"with a callback": `wg.Go(func() { for range strings.Lines("a") { f() } })`,
+}
+
+// goroutineProgram returns a program that has the function start, and whose other declarations begin on line 6.
+func goroutineProgram(start, declarations string) string {
+	return `package main
+import ("strings"; "sync"; "time")
+var _, _ = strings.Lines, time.Now
+var wg sync.WaitGroup
+func start(f func()) { ` + start + " }\n" + declarations
+}
+
+func TestGoroutinesOutnumberTheLimitOfCallbacks(t *testing.T) {
+	const main = `func main() {
+	arrived, gate := make(chan int), make(chan int)
+	for i := range 300 { start(func() { arrived <- i; <-gate }) }
+	sum := 0
+	for range 300 { sum += <-arrived }
+	close(gate)
+	wg.Wait()
+	println(sum)
+}`
+	for name, start := range starts {
+		var out output
+		err := run(t.Context(), t, goroutineProgram(start, main), vm.MachineLimits{Callbacks: 5}, &out)
+		if err != nil || out.String() != "44850\n" {
+			t.Errorf("%s: printed %q, %v", name, out.String(), err)
+		}
+	}
+}
+
+func TestPanicOfAGoroutineHasItsPosition(t *testing.T) {
+	const main = `func boom() { panic("boom") }
+func main() { start(boom); wg.Wait(); println("went on") }`
+	for _, name := range []string{"go statement", "WaitGroup.Go", "method value", "time.AfterFunc"} {
+		var out output
+		err := run(t.Context(), t, goroutineProgram(starts[name], main), vm.MachineLimits{}, &out)
+		e, ok := errors.AsType[*vm.PanicError](err)
+		if !ok || len(e.Stack) == 0 || !strings.Contains(e.Stack[0], "main.go:6:") || out.String() != "" {
+			t.Errorf("%s: printed %q, %#v", name, out.String(), err)
+		}
+	}
+}
+
+func TestEndsOfWaitGroupGo(t *testing.T) {
+	for f, want := range map[string]string{
+		"new(strings.Builder).Reset": "",
+		"nil":                        "nil pointer dereference",
+		"func() { wg.Add(-2) }":      "negative WaitGroup counter",
+	} {
+		src := goroutineProgram("wg.Go(f)", "func main() { start("+f+"); wg.Wait() }")
+		if want != "" { // Wait can return before the panic
+			src = strings.Replace(src, "wg.Wait()", "select {}", 1)
+		}
+		err := run(t.Context(), t, src, vm.MachineLimits{}, &output{})
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: %v", f, err)
+		}
+	}
+}
+
+// A look at the stack takes long, and allocates several kilobytes. Unlike the time, the bytes do
+// not depend on the load of the machine.
+func TestWaitingInACallbackIsCheap(t *testing.T) {
+	const main = `func main() {
+	numbers := make(chan int)
+	start(func() { for i := range 10000 { numbers <- i }; close(numbers) })
+	start(func() { for range numbers {} })
+	wg.Wait()
+}`
+	allocated := func(start string) uint64 {
+		m, pkg := load(t, goroutineProgram(start, main), vm.MachineLimits{}, &output{})
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if err := m.RunMain(t.Context(), pkg); err != nil {
+			t.Fatal(err)
+		}
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	plain := allocated(starts["go statement"])
+	for name, start := range starts {
+		if bytes := allocated(start); bytes > 2*plain {
+			t.Errorf("%s: the waits allocate %d bytes, and %d after a go statement", name, bytes, plain)
+		}
+	}
+}
+
+func TestDeadlocksInCallbacks(t *testing.T) {
+	for _, wait := range []string{"select {}", "make(chan int) <- 1", "wg.Wait()", "var mu sync.Mutex; mu.Lock(); mu.Lock()"} {
+		src := goroutineProgram(starts["with a callback"], "func main() { start(func() { "+wait+" }); wg.Wait() }")
+		if err := run(t.Context(), t, src, vm.MachineLimits{}, &output{}); err == nil || !strings.Contains(err.Error(), "deadlock") {
+			t.Errorf("%s: %v", wait, err)
+		}
+	}
+}
+
+// The only goroutine of the program sleeps, while a goroutine of a library waits.
+func TestWaitOfAForeignGoroutineIsNoDeadlock(t *testing.T) {
+	const src = `package main
+import ("context"; "time")
+func main() {
+	c := make(chan int)
+	ctx, cancel := context.WithCancel(context.Background())
+	context.AfterFunc(ctx, func() { <-c })
+	cancel()
+	time.Sleep(400 * time.Millisecond)
+	c <- 1
+}`
+	if err := run(t.Context(), t, src, vm.MachineLimits{}, &output{}); err != nil {
+		t.Error(err)
+	}
+}

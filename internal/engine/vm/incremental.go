@@ -1,0 +1,285 @@
+package vm
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"go/types"
+	"reflect"
+	"slices"
+	"strings"
+
+	"golang.org/x/tools/go/ssa"
+
+	"farm/internal/engine/vm/rtype"
+)
+
+// MainPath is the import path of all packages that Incremental.Load creates.
+const MainPath = "main"
+
+// Incremental is a machine for a program that grows: each call of Load adds a file. For package ssa
+// each file is a package of its own, but for the program all of them are package main. The type
+// checker sees the objects of earlier files in the scope of a new one, so types, variables and
+// functions are identical everywhere. The methods are not safe for concurrent use.
+type Incremental struct {
+	*Machine
+	importer    *Importer
+	fset        *token.FileSet
+	linked      map[*types.Package]bool // packages that have been added to the program
+	typeContext *types.Context
+
+	snippets map[snippetKey]*types.Scope // results of loadSnippet
+}
+
+// NewIncremental returns a machine without any code. opt.Fset must contain the positions of all
+// files that will be loaded.
+func NewIncremental(im *Importer, opt MachineOptions) (*Incremental, error) {
+	prog := ssa.NewProgram(opt.Fset, ssa.InstantiateGenerics|ssa.BuildSerially)
+	m, err := New(prog, opt)
+	if err != nil {
+		return nil, err
+	}
+	return &Incremental{Machine: m, importer: im, fset: opt.Fset, linked: map[*types.Package]bool{}, typeContext: types.NewContext()}, nil
+}
+
+// Load adds a file to the program and returns the objects that the file declares. scope holds the
+// objects of earlier files that the new file can use. Load does not execute initial values: package
+// variables begin as zero. If the code is invalid, or the VM cannot run it, Load returns an error
+// and changes nothing.
+func (p *Incremental) Load(file *ast.File, scope []types.Object) (*types.Scope, error) {
+	return p.LoadWithViews(file, scope, nil)
+}
+
+// LoadWithViews is Load for a file that imports views. A view is a list of objects from earlier files
+// under an import path. The file can use all of them, also the unexported ones.
+func (p *Incremental) LoadWithViews(file *ast.File, scope []types.Object, views map[string][]types.Object) (made *types.Scope, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			made, err = nil, &LoadError{Msg: fmt.Sprint(r)}
+		}
+	}()
+	pkg, info, err := p.check(file, scope, views)
+	if err != nil && strings.Contains(err.Error(), unexportedLiteral) {
+		addFieldNames(file, info)
+		pkg, info, err = p.check(file, scope, views)
+	}
+	if err != nil {
+		return nil, &LoadError{Msg: err.Error()}
+	}
+	p.importer.linkImports(p.prog, pkg, p.linked)
+	p.prog.CreatePackage(pkg, []*ast.File{file}, info, false).Build()
+	before := map[types.Object]bool{}
+	for _, o := range scope {
+		before[o] = true
+	}
+	made = types.NewScope(nil, token.NoPos, token.NoPos, "")
+	for _, n := range pkg.Scope().Names() {
+		if o := pkg.Scope().Lookup(n); !before[o] {
+			made.Insert(o)
+		}
+	}
+	return made, nil
+}
+
+func (p *Incremental) check(file *ast.File, scope []types.Object, views map[string][]types.Object) (*types.Package, *types.Info, error) {
+	pkg := types.NewPackage(MainPath, MainPath)
+	for _, o := range scope {
+		pkg.Scope().Insert(o)
+	}
+	info := NewInfo()
+	var first error
+	conf := types.Config{Importer: p.importerWith(views), DisableUnusedImportCheck: true, GoVersion: GoVersion, Sizes: sizes, Context: p.typeContext, Error: func(err error) {
+		if strings.HasSuffix(err.Error(), "not exported by package "+viewName) {
+			return
+		}
+		if first == nil || strings.Contains(err.Error(), unexportedLiteral) {
+			first = err
+		}
+	}}
+	_ = types.NewChecker(&conf, p.fset, pkg, info).Files([]*ast.File{file}) // conf.Error has recorded the first error
+	pkg.SetImports(slices.DeleteFunc(pkg.Imports(), func(q *types.Package) bool { return q.Name() == viewName }))
+	return pkg, info, first
+}
+
+// viewName is the package name of all views.
+const viewName = ReservedPrefix + "view"
+
+func (p *Incremental) importerWith(views map[string][]types.Object) importerFunc {
+	return func(path string) (*types.Package, error) {
+		objects, ok := views[path]
+		if !ok {
+			return p.importer.Import(path)
+		}
+		view := types.NewPackage(path, viewName)
+		for _, o := range objects {
+			view.Scope().Insert(o)
+		}
+		view.MarkComplete()
+		return view, nil
+	}
+}
+
+// unexportedLiteral is part of the type checker's error for a literal T{1} if T has an unexported
+// field and belongs to another package. The checker compares packages by identity, and each loaded
+// file has its own package. It accepts T{n: 1}.
+const unexportedLiteral = "implicit assignment to unexported field"
+
+// addFieldNames adds the names of the fields to all struct literals that omit them.
+func addFieldNames(file *ast.File, info *types.Info) {
+	ast.Inspect(file, func(n ast.Node) bool {
+		x, ok := n.(*ast.CompositeLit)
+		if !ok || len(x.Elts) == 0 || info.TypeOf(x) == nil {
+			return true
+		}
+		t := info.TypeOf(x)
+		if p, ok := t.Underlying().(*types.Pointer); ok { // an element of type *T can omit &T
+			t = p.Elem()
+		}
+		s, ok := t.Underlying().(*types.Struct)
+		if _, named := x.Elts[0].(*ast.KeyValueExpr); !ok || named || s.NumFields() != len(x.Elts) {
+			return true
+		}
+		for i := range s.NumFields() {
+			if s.Field(i).Name() == "_" {
+				return true // a blank field cannot be named
+			}
+		}
+		for i, e := range x.Elts {
+			x.Elts[i] = &ast.KeyValueExpr{Key: &ast.Ident{Name: s.Field(i).Name(), NamePos: e.Pos()}, Colon: e.Pos(), Value: e}
+		}
+		return true
+	})
+}
+
+// linkImports adds the packages that pkg imports to the program, unless known contains them.
+func (im *Importer) linkImports(prog *ssa.Program, pkg *types.Package, known map[*types.Package]bool) {
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	var add func(p *types.Package)
+	add = func(p *types.Package) {
+		if known[p] {
+			return
+		}
+		known[p] = true
+		if s := im.fromSource[p.Path()]; s != nil && im.pkgs[p.Path()] == p {
+			for _, q := range p.Imports() {
+				add(q)
+			}
+			prog.CreatePackage(p, s.files, s.info, true).Build()
+			return
+		}
+		prog.CreatePackage(p, nil, nil, true)
+	}
+	for _, q := range pkg.Imports() {
+		add(q)
+	}
+}
+
+// Func returns the code of a declared function.
+func (p *Incremental) Func(o *types.Func) *ssa.Function { return p.prog.FuncValue(o) }
+
+// Var returns a package variable as an addressable value. Its address never changes.
+func (p *Incremental) Var(o *types.Var) (v reflect.Value, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = p.loadError(r)
+		}
+	}()
+	pkg := p.prog.Package(o.Pkg())
+	g, ok := pkg.Members[o.Name()].(*ssa.Global)
+	if !ok {
+		return reflect.Value{}, &LoadError{Msg: "the program has no variable " + o.Name()}
+	}
+	return rtype.Value(p.typeOf(o.Type()).runtimeType, p.globalAddr(g)), nil
+}
+
+// ReflectType returns the run-time type of t.
+func (p *Incremental) ReflectType(t types.Type) (rt reflect.Type, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = p.loadError(r)
+		}
+	}()
+	return p.reflectOf(t), nil
+}
+
+// LookupType returns a type of a native package. The type may be unexported.
+func (p *Incremental) LookupType(path, name string) (types.Type, reflect.Type, error) {
+	pkg, err := p.importer.Import(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	o, ok := pkg.Scope().Lookup(name).(*types.TypeName)
+	if !ok {
+		return nil, nil, &LoadError{Msg: "package " + path + " has no type " + name}
+	}
+	rt, err := p.ReflectType(o.Type())
+	return o.Type(), rt, err
+}
+
+func (p *Incremental) loadError(r any) error {
+	if e, ok := r.(*compileError); ok {
+		return &LoadError{Msg: e.msg, Refused: e.refused}
+	}
+	return &LoadError{Msg: fmt.Sprint(r)}
+}
+
+// StaticType returns the type-checker type of a run-time type, or nil if a program cannot write the
+// type.
+func (p *Incremental) StaticType(rt reflect.Type) types.Type {
+	if t, ok := p.types.staticTypes.Load(rtype.TypeOf(rt)); ok {
+		return t.(types.Type)
+	}
+	t := p.buildStaticType(rt)
+	if t != nil {
+		p.types.staticTypes.Store(rtype.TypeOf(rt), t)
+	}
+	return t
+}
+
+func (p *Incremental) buildStaticType(rt reflect.Type) types.Type {
+	if rt.Name() != "" {
+		return p.declaredType(rt)
+	}
+	var key, elem types.Type
+	switch rt.Kind() {
+	case reflect.Map:
+		key = p.StaticType(rt.Key())
+		if key == nil {
+			return nil
+		}
+		fallthrough
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		elem = p.StaticType(rt.Elem())
+		if elem == nil {
+			return nil
+		}
+	}
+	switch rt.Kind() {
+	case reflect.Pointer:
+		return types.NewPointer(elem)
+	case reflect.Slice:
+		return types.NewSlice(elem)
+	case reflect.Array:
+		return types.NewArray(elem, int64(rt.Len()))
+	case reflect.Map:
+		return types.NewMap(key, elem)
+	}
+	return nil
+}
+
+// declaredType returns a named type if it is predeclared or exported by a native package, else nil.
+func (p *Incremental) declaredType(rt reflect.Type) types.Type {
+	scope := types.Universe
+	if rt.PkgPath() != "" {
+		pkg, err := p.importer.Import(rt.PkgPath())
+		if err != nil || p.symbols.Type(rt.PkgPath(), rt.Name()) != rt {
+			return nil
+		}
+		scope = pkg.Scope()
+	}
+	if o, ok := scope.Lookup(rt.Name()).(*types.TypeName); ok {
+		return o.Type()
+	}
+	return nil
+}

@@ -1,0 +1,37 @@
+package namespace
+
+import (
+	"bytes"
+	"fmt"
+
+	"farm/internal/base/sys/headroom"
+	"farm/internal/value"
+)
+
+// exactPrefix begins each unit of one variable: the version of the format, and the number of roots. No JSON begins so.
+// Nodes that do not know such values therefore refuse them, while they would convert a Given.Unit through JSON.
+const exactPrefix = "\x01\x01"
+
+// isExact reports whether the value is the stored form of a variable.
+func (x Given) isExact() bool { return !x.Unit && bytes.HasPrefix(x.Value, []byte(exactPrefix)) }
+
+// checkExact returns an error unless a unit is well-formed, and has the type of the stored one.
+func checkExact(stored, unit []byte) error {
+	want, err := value.TypeString(stored, 0)
+	if err != nil {
+		return err
+	}
+	got, err := value.TypeString(unit, 0)
+	if err == nil {
+		_, err = value.View(unit, 0, value.ViewLimits{MaxDepth: 1})
+	}
+	switch {
+	case headroom.IsRefusal(err):
+		return err
+	case err != nil: // a *value.CorruptError would stand for a damaged namespace
+		return fmt.Errorf("it is neither JSON nor an encoded value: %s", err.Error())
+	case got != want:
+		return fmt.Errorf("the encoded value has the type %s, but the variable has the type %s", got, want)
+	}
+	return nil
+}

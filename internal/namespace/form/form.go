@@ -1,0 +1,101 @@
+// Package form lets a client make the stored item of a variable, so that no node has to parse or hold a large value.
+//
+// The rules of a set need the namespace's declarations and the value, and only the leader has the former. So the work
+// is divided: package namespace applies the rules to the types alone, and describes the outcome as a Form. The client
+// converts its value to that form, and the leader checks the result.
+//
+// A form covers a set that simply succeeds. If the value does not fit, or the rules must compare it with the old value,
+// the client sends it unconverted, and the leader finds another type for the variable, or the error.
+package form
+
+import (
+	"bytes"
+	"errors"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/namespace/internal/item"
+	"farm/internal/value"
+)
+
+// Form is a rule, followed by an item that ends after its types. The empty Form means that the leader needs the value.
+type Form []byte
+
+// The rules. The numbers are part of farm's API.
+const (
+	ruleInfer   = 1 // the type of the new variable follows from the value; no item follows
+	ruleConvert = 2
+	ruleReplace = 3 // ruleConvert for a variable with data, which JSON must not clear
+)
+
+// Inferred is the form of a new variable whose type follows from its value.
+func Inferred() Form { return Form{ruleInfer} }
+
+// Typed returns the form of a variable with a type and a static header. hasData means that JSON replaces a value that is not zero.
+func Typed(typ string, header []byte, hasData bool) Form {
+	f := Form{ruleConvert}
+	if hasData {
+		f = Form{ruleReplace}
+	}
+	const noTypesInInterfaces = 0
+	return append(append(f, item.Var{Type: typ, Data: header}.Encode()...), noTypesInInterfaces)
+}
+
+// Source is a value as the caller of a set has given it. The fields are those of namespace.Given.
+type Source struct {
+	Value        []byte
+	Unit, Strict bool
+	Mode         value.Mode
+}
+
+// ErrNeedsLeader means that a client cannot make an item.
+var ErrNeedsLeader = errors.New("only the leader can convert the value")
+
+// HeadFor returns the variable's head if a unit in the mode Exact needs no conversion, and otherwise nil. It needs only
+// the beginning of the unit.
+func (f Form) HeadFor(unit []byte) []byte {
+	if len(f) == 0 {
+		return nil
+	}
+	v, err := item.ParseVar("", f[1:])
+	if err != nil || !bytes.HasPrefix(unit, v.Data) {
+		return nil
+	}
+	return item.Var{Type: v.Type}.Encode()
+}
+
+// Make returns the item for a value in two parts: the variable's head, and a unit that can share the memory of the value.
+// Its errors are ErrNeedsLeader, and those of a conversion by package value.
+func (f Form) Make(x Source) (head, unit []byte, err error) {
+	var v item.Var
+	switch {
+	case len(f) == 0:
+		err = ErrNeedsLeader
+	case f[0] == ruleInfer && x.Unit:
+		unit, v.Type, err = x.Mode.Infer(x.Value)
+	case f[0] == ruleInfer:
+		unit, v.Type, err = value.InferJSON(x.Value)
+	case !x.Unit && f.HeadFor(x.Value) != nil && value.HasOnlyData(x.Value): // the stored form of a variable, from a notebook
+		return f.HeadFor(x.Value), x.Value, nil
+	default:
+		if v, err = item.ParseVar("", f[1:]); err == nil {
+			unit, err = x.convert(v.Data, f[0] == ruleReplace)
+		}
+	}
+	return item.Var{Type: v.Type}.Encode(), unit, err
+}
+
+func (x Source) convert(sample []byte, hasData bool) ([]byte, error) {
+	opt := value.ReadOptions{Strict: x.Strict}
+	if x.Unit {
+		return x.Mode.Convert(sample, x.Value, opt)
+	}
+	if hasData && plainjson.HasReplacement(x.Value) {
+		return nil, ErrNeedsLeader
+	}
+	opt.Unexported, opt.Gaps = true, value.Gaps{}
+	unit, err := opt.FromJSON(sample, 0, x.Value)
+	if err == nil && hasData && !opt.Gaps.IsEmpty() {
+		return nil, ErrNeedsLeader
+	}
+	return unit, err
+}

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"strconv"
+	"syscall"
+
+	ns "farm/internal/namespace"
+	"farm/internal/namespace/live"
+)
+
+// maxStack limits the stack of a program, in bytes.
+const maxStack = 256 << 20
+
+// runChild runs one program and writes its outcome to file descriptor 3. It returns the exit
+// code.
+func runChild(file string) int {
+	debug.SetMaxStack(maxStack)
+	if err := limitTime(os.Getenv(limitVar)); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	toParent := os.NewFile(3, "outcome")
+	src, err := os.ReadFile(file)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	engine := os.Getenv(engineVar)
+	if engine == enginePrograms {
+		err = runVM(file, string(src))
+		return sendOutcome(toParent, classOfVM(err), err)
+	}
+	c := live.New(live.LoadOptions{Stdout: os.Stdout, Stderr: os.Stderr, Limits: ns.Limits{Source: 16 << 20}})
+	_, err = c.Run(context.Background(), ns.Run{Source: string(src), Engine: engine, Discard: true})
+	return sendOutcome(toParent, classOf(err), err)
+}
+
+// limitTime limits the processor time of this process. At the limit, the system kills it.
+func limitTime(seconds string) error {
+	n, err := strconv.ParseUint(seconds, 10, 32)
+	if err != nil {
+		return err
+	}
+	return syscall.Setrlimit(rlimitCPU, &syscall.Rlimit{Cur: n, Max: n})
+}
+
+// rlimitCPU is the number of RLIMIT_CPU on Linux.
+const rlimitCPU = 0
+
+// sendOutcome writes the program's outcome for the parent process and returns the exit code.
+func sendOutcome(say *os.File, class string, err error) int {
+	o := programResult{Class: class}
+	if err != nil {
+		o.Reason = err.Error()
+	}
+	if err := json.NewEncoder(say).Encode(o); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return 0
+}
+
+// classOf returns the class of a program for an error of its cell.
+func classOf(err error) string {
+	var (
+		notAllowed *ns.NotAllowedError
+		limit      *ns.LimitError
+		goroutines *ns.GoroutineError
+		exit       *ns.ExitError
+	)
+	switch {
+	case err == nil:
+		return Passed
+	case errors.As(err, &notAllowed):
+		if notAllowed.Internal {
+			return Wrong
+		}
+		return Refused
+	case errors.As(err, &exit) && exit.Code == 0: // farm does not support runtime.Goexit, and the error says so
+		return Refused
+	case errors.As(err, &limit), errors.As(err, &goroutines):
+		return Refused
+	}
+	return Wrong
+}

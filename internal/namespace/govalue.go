@@ -1,0 +1,190 @@
+package namespace
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"farm/internal/base/sys/headroom"
+	"farm/internal/namespace/internal/item"
+	"farm/internal/value"
+)
+
+// assignment is the new state of a variable.
+type assignment struct {
+	typ      string
+	data     []byte
+	declared Items    // the imports and types that it adds or changes
+	removed  []string // keys of the types that nothing uses any more
+
+	gaps value.Gaps // of the JSON from which data was made
+}
+
+// first returns the value for a variable that does not exist.
+func (x Given) first(items Items, name string) (a assignment, err error) {
+	switch {
+	case len(x.Example) > 0:
+		var v item.Var
+		if v.Data, v.Type, err = value.InferJSON(x.Example); err != nil {
+			return a, err
+		}
+		return x.convert(items, v)
+	case !x.Unit:
+		a.data, a.typ, err = value.InferJSON(x.Value)
+		return a, err
+	case x.Mode == value.Exact:
+		a, err = x.withOwnType(items, name)
+		if errors.Is(err, errRedeclare) {
+			return x.afterRefusal(err, items, name, "")
+		}
+		return a, err
+	}
+	a.data, a.typ, err = x.Mode.Infer(x.Value)
+	if isMismatch(err) {
+		switch own, err := x.withOwnType(items, name); {
+		case headroom.IsRefusal(err):
+			return a, err
+		case err == nil && own.typ != "any":
+			return own, nil
+		}
+	}
+	return a, err
+}
+
+// next returns the value for an existing variable. Its type changes only if it cannot hold the value.
+func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
+	if x.isExact() {
+		return assignment{typ: v.Type, data: x.Value}, checkExact(v.Data, x.Value)
+	}
+	if !x.Unit && !x.Strict && mayHaveOldForm(items, v) {
+		if a, err := x.convertWhole(items, name, v); err != nil || a.data != nil {
+			return a, err
+		}
+	}
+	a, err := x.convert(items, v)
+	mayGrow := isMismatch(err) || (x.Unit && x.Mode == value.Exact)
+	if !mayGrow || x.keepsType() || headroom.IsRefusal(err) {
+		return a, err
+	}
+	own, ownErr := x.withOwnType(items, name)
+	switch {
+	case headroom.IsRefusal(ownErr):
+		return a, ownErr
+	case ownErr == nil && own.typ == v.Type:
+		return own, nil
+	}
+	misfits := err != nil || errors.Is(ownErr, errMoved)
+	isNewVersion := x.Mode == value.Exact && misfits && value.IsVersionOf(v.Data, x.Value)
+	switch {
+	case isNewVersion && err != nil:
+		return x.afterRefusal(withCause(err, ownErr), items, name, v.Type)
+	case isNewVersion:
+		if moved, err := x.withNewType(items, name, v.Type); !errors.Is(err, errOldType) {
+			return moved, err
+		}
+		return a, nil
+	case err == nil:
+		return a, nil
+	case errors.Is(ownErr, errRedeclare):
+		err = withCause(err, ownErr)
+	default:
+		a, err = x.widen(items, v, err)
+	}
+	if isMismatch(err) {
+		return x.withoutFurtherFields(items, v, err)
+	}
+	return a, err
+}
+
+// keepsType reports whether the value is an array of numbers, for which a variable never changes its type.
+func (x Given) keepsType() bool { return x.Unit && x.Strict && x.Mode == value.Exact }
+
+// withCause adds to a mismatch why the namespace's type cannot grow, if ownErr says so.
+func withCause(err, ownErr error) error {
+	if errors.Is(ownErr, errRedeclare) {
+		return fmt.Errorf("%w; %w", err, ownErr)
+	}
+	return err
+}
+
+// afterRefusal is withNewType for a value that the namespace's types have refused.
+func (x Given) afterRefusal(refusal error, items Items, name, oldType string) (assignment, error) {
+	a, err := x.withNewType(items, name, oldType)
+	if errors.Is(err, errOldType) {
+		return a, fmt.Errorf("%w; %w", refusal, err)
+	}
+	return a, err
+}
+
+// withoutFurtherFields returns an undeclared value without the fields that the variable's type lacks, or else the refusal.
+func (x Given) withoutFurtherFields(items Items, v item.Var, refusal error) (assignment, error) {
+	if x.Warn == nil || !x.Unit || x.Strict || x.Mode == value.Exact {
+		return assignment{}, refusal
+	}
+	data, ignored, err := x.Mode.ConvertKnownFields(v.Data, x.Value, value.ReadOptions{Methods: declaredMethods(items)})
+	switch {
+	case isMismatch(err):
+		return assignment{}, refusal
+	case err == nil:
+		x.Warn(fmt.Sprintf("a variable of the type %s has no place for %s, so farm ignores that part of the value", v.Type, strings.Join(ignored, ", ")))
+	}
+	return assignment{typ: v.Type, data: data}, err
+}
+
+// widen returns a struct for a variable with the type of an earlier value's JSON, or else the refusal err.
+func (x Given) widen(items Items, v item.Var, err error) (a assignment, _ error) {
+	data, wider, widenErr := x.Mode.Widen(v.Type, x.Value)
+	if headroom.IsRefusal(widenErr) {
+		return a, widenErr
+	}
+	if data == nil {
+		return a, err
+	}
+	if _, hasRunCode, engineErr := engineOf(items); hasRunCode || engineErr != nil {
+		return a, fmt.Errorf("%w; cells may rely on the type %s: to change it, delete the variable and set it again", err, v.Type)
+	}
+	return assignment{typ: wider, data: data}, nil
+}
+
+func isMismatch(err error) bool {
+	_, ok := errors.AsType[*value.MismatchError](err)
+	return ok
+}
+
+// convert returns the value with the type of a variable.
+func (x Given) convert(items Items, v item.Var) (a assignment, err error) {
+	opt := value.ReadOptions{Strict: x.Strict}
+	if x.Mode != value.Exact {
+		opt.Methods = declaredMethods(items)
+	}
+	a.typ = v.Type
+	if x.Unit {
+		a.data, err = x.Mode.Convert(v.Data, x.Value, opt)
+	} else {
+		opt.Unexported, opt.Gaps = true, value.Gaps{}
+		if a.data, err = opt.FromJSON(v.Data, 0, x.Value); err == nil {
+			a.gaps = opt.Gaps
+		}
+	}
+	return a, err
+}
+
+// withOwnType returns a Go value with the type that it has in its program.
+func (x Given) withOwnType(items Items, name string) (a assignment, err error) {
+	s, err := x.scope(items, name)
+	if err != nil {
+		return a, err
+	}
+	if a.data, a.typ, err = x.Mode.Declare(x.Value, s); err != nil {
+		return a, err
+	}
+	a.declared, err = s.changes()
+	return a, err
+}
+
+// scope returns the declarations of a namespace that is about to get a variable.
+func (x Given) scope(items Items, name string) (*typeScope, error) {
+	return newTypeScope(items, func(other string) bool {
+		return other == name || (x.HasVariable != nil && x.HasVariable(other))
+	})
+}

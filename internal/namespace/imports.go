@@ -1,0 +1,82 @@
+package namespace
+
+import (
+	"errors"
+	"fmt"
+
+	"farm/internal/engine/cell"
+	"farm/internal/work/nsimport"
+)
+
+// Imports holds the namespaces that a run can use besides its own, by name. A namespace that does not
+// exist has no items.
+type Imports map[string]Items
+
+// MissingImportsError is returned when code uses namespaces that are not among the Imports. No code
+// has run.
+type MissingImportsError = cell.MissingImportsError
+
+// ItemName identifies an item among the namespaces of a run.
+type ItemName struct{ Namespace, Key string }
+
+// MissingValuesError is returned when code needs values that Run.Omitted lists. No code has run.
+type MissingValuesError struct{ Items []ItemName }
+
+func (e *MissingValuesError) Error() string {
+	return fmt.Sprintf("the code needs %d large values", len(e.Items))
+}
+
+// ErrWait is returned when the code has called farm.Wait with a false condition.
+var ErrWait = errors.New("the condition of farm.Wait is false")
+
+// Guests describes the imports that have an alias for the compiler. aliases is the result of
+// cell.Env.Aliases, and envOf returns the declarations of a namespace.
+func (im Imports) Guests(aliases map[string]string, envOf func(Items) (*cell.Env, error)) (map[string]cell.Guest, error) {
+	guests := make(map[string]cell.Guest, len(im))
+	for alias, name := range aliases {
+		items, given := im[name]
+		if g, known := guests[name]; !given || known && g.Alias < alias {
+			continue
+		}
+		switch engine, err := EngineOf(items); {
+		case err != nil:
+			return nil, fmt.Errorf("namespace %s: %w", name, err)
+		case len(items) == 0:
+			return nil, &CompileError{Msgs: []string{fmt.Sprintf("cannot import namespace %s: it does not exist or is empty", name)}}
+		case engine != EngineVM:
+			return nil, &CompileError{Msgs: []string{fmt.Sprintf("cannot import namespace %s: it uses the engine %s, and imports need vm", name, engine)}}
+		}
+		env, err := envOf(items)
+		if err != nil {
+			return nil, fmt.Errorf("namespace %s: %w", name, err)
+		}
+		guests[name] = cell.Guest{Alias: alias, Env: env}
+	}
+	return guests, nil
+}
+
+// Compile compiles a cell for a namespace and its imports. It has the errors of Check.
+func (im Imports) Compile(items Items, engine, src string) (*cell.Unit, error) {
+	if lim := (Limits{}).WithDefaults(); len(src) > lim.Source {
+		return nil, &LimitError{What: "source", Limit: int64(lim.Source), Got: int64(len(src))}
+	}
+	engine, err := ChooseEngine(items, engine)
+	if err != nil {
+		return nil, err
+	}
+	c := cell.NewCompilerFor(Target(engine))
+	env, err := Env(c, items)
+	if err != nil {
+		return nil, err
+	}
+	if engine == EngineVM { // other engines refuse the import
+		guests, err := im.Guests(env.Aliases(nsimport.List(src)), func(items Items) (*cell.Env, error) { return Env(c, items) })
+		if err != nil {
+			return nil, err
+		}
+		if err := c.SetGuests(guests); err != nil {
+			return nil, err
+		}
+	}
+	return c.Compile(env, src)
+}

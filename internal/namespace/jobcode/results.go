@@ -1,0 +1,98 @@
+package jobcode
+
+import (
+	"go/types"
+	"reflect"
+	"slices"
+
+	"farm/internal/api"
+	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/jsonfit"
+	"farm/internal/work/finding"
+)
+
+// ExportAdvice is the remedy for a result without exported fields.
+const ExportAdvice = "JSON has only the fields whose names begin with a capital letter"
+
+// OfResults returns the findings about what the results of a function lack. Data that their JSON would lose refuses a new job,
+// unless the results are for a fold, which gets them whole.
+func OfResults(call string, sig *types.Signature, folded bool) (warnings []*api.Finding) {
+	lacks := finding.RefusalOfNew
+	if folded {
+		lacks = finding.Warning
+	}
+	if t := jsonfit.ConcreteError(sig); t != nil {
+		warnings = append(warnings, finding.Warning(finding.ConcreteError, call, "%s returns %s, which counts as its error: it is not part of the results, "+
+			"and an input fails unless it is nil; declare that result as error to remove this message", call, types.TypeString(t, unlessMain)))
+	}
+	for _, result := range jsonfit.Values(sig) {
+		if t := hiddenStruct(result.Type(), map[types.Type]bool{}); t != nil {
+			name := types.TypeString(t, unlessMain)
+			warnings = append(warnings, lacks(finding.HiddenResult, call, "%s has no exported field, so it is {} in the results of %s: %s. "+
+				"Rename the fields, or return a type of your own with the data", name, call, ExportAdvice))
+			break
+		}
+	}
+	if omitted := jsonfit.Omitted(sig); omitted != "" {
+		warnings = append(warnings, lacks(finding.OmittedField, call, "in the results of %s, %s", call, omitted))
+	}
+	return warnings
+}
+
+// unlessMain returns the name of a package, or "" for the user's package.
+func unlessMain(p *types.Package) string {
+	if p.Name() == "main" {
+		return ""
+	}
+	return p.Name()
+}
+
+// hiddenStruct returns a struct in the JSON of a type that has fields, but no exported one. It
+// returns nil if there is none.
+func hiddenStruct(t types.Type, seen map[types.Type]bool) types.Type {
+	if seen[t] || encodesItself(t) {
+		return nil
+	}
+	seen[t] = true
+	switch u := t.Underlying().(type) {
+	case *types.Chan:
+	case interface{ Elem() types.Type }: // a pointer, slice, array or map
+		return hiddenStruct(u.Elem(), seen)
+	case *types.Struct:
+		fields := slices.DeleteFunc(jsonfields.OfChecked(u), isHiddenByDeclaration)
+		if len(fields) == 0 && hasUntaggedField(u) {
+			return t
+		}
+		for _, f := range fields {
+			if hidden := hiddenStruct(f.Type, seen); hidden != nil {
+				return hidden
+			}
+		}
+	}
+	return nil
+}
+
+// hasUntaggedField reports whether a struct has a field that the user has not given up with the tag json:"-".
+func hasUntaggedField(s *types.Struct) bool {
+	for i := range s.NumFields() {
+		if reflect.StructTag(s.Tag(i)).Get("json") != "-" {
+			return true
+		}
+	}
+	return false
+}
+
+// isHiddenByDeclaration reports whether its own name or tag keeps a field out of JSON. Clashes have another finding.
+func isHiddenByDeclaration(f jsonfields.Field[types.Type]) bool {
+	return f.Fate == jsonfields.Skipped || f.Fate == jsonfields.Unexported
+}
+
+// encodesItself reports whether a type has a method that gives its JSON.
+func encodesItself(t types.Type) bool {
+	for _, name := range []string{"MarshalJSON", "MarshalJSONTo", "MarshalText"} {
+		if method, _, _ := types.LookupFieldOrMethod(t, true, nil, name); method != nil {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,211 @@
+package live
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"farm/internal/namespace/internal/item"
+	"farm/internal/value"
+	"farm/internal/value/checkpoint"
+)
+
+// An attempt that continues from a checkpoint skips the code before it. That is only right if the skipped code
+// has had no effect that ended with its attempt. So code cannot save after it has submitted a task, or while
+// a variable that existed before the run has another value.
+
+// noInput is the input of code that has no checkpoint.
+const noInput = -1
+
+// checkpointLink connects the code of a run to its checkpoint. The code uses it from any goroutine.
+type checkpointLink struct {
+	checkpointMu sync.Mutex // guards scope, and keeps the run from continuing while code reads its variables
+	scope        checkpointScope
+}
+
+// checkpointScope describes the unit that runs. It is zero between units.
+type checkpointScope struct {
+	tx        *tx
+	ctx       context.Context
+	input     int // index of the input, or noInput
+	submitted int // number of tasks that were submitted before the unit
+	yaegi     bool
+}
+
+func (c *checkpointLink) setScope(s checkpointScope) {
+	c.checkpointMu.Lock()
+	defer c.checkpointMu.Unlock()
+	c.scope = s
+}
+
+// refusal returns the reason why the running code has no checkpoint, or nil.
+func (s checkpointScope) refusal() error {
+	switch t := s.tx; {
+	case t == nil || t.live.opt.SaveCheckpoint == nil:
+		return errors.New("only a running task has a checkpoint")
+	case s.input == noInput: // the number of inputs in a task decides how often this code runs
+		return errors.New("the top level of a program whose function is called has no checkpoint: save in the function")
+	case t.run.Call != "" && t.run.Task.Job != "" && t.run.Task.Namespace != "": // it also decides which changes are committed
+		return errors.New("a fold, or a map in a namespace, has no checkpoint: do the long work in a map without a namespace")
+	}
+	return nil
+}
+
+// checkType returns an error if the engine could store or restore a value wrongly.
+func (s checkpointScope) checkType(v any) error {
+	if s.yaegi && v != nil && misleadsReflection(reflect.TypeOf(v), map[reflect.Type]bool{}) {
+		return errors.New("with the engine yaegi a checkpoint cannot have interfaces or recursive types: use other types, or the engine vm")
+	}
+	return nil
+}
+
+// misleadsReflection reports whether a type of yaegi has interfaces, whose values have lost their types, or
+// types of yaegi's own, which stand for interfaces and for recursive types.
+func misleadsReflection(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	if strings.Contains(t.PkgPath(), "/yaegi/") || t.Name() == "" && strings.Contains(t.String(), "unsafe2.dummy") {
+		return true
+	}
+	switch t.Kind() {
+	case reflect.Interface:
+		return true
+	case reflect.Map:
+		return misleadsReflection(t.Key(), seen) || misleadsReflection(t.Elem(), seen)
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		return misleadsReflection(t.Elem(), seen)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if misleadsReflection(f.Type, seen) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// saveCheckpoint is farm.SaveCheckpoint.
+func (s *hostPackages) saveCheckpoint(v any) error {
+	s.ownTask()
+	scope, err := s.submissions.Load().scopeForSaving()
+	if err == nil {
+		err = scope.checkType(v)
+	}
+	var data []byte
+	if err == nil {
+		data, err = checkpoint.Encode(v)
+	}
+	if err == nil {
+		err = scope.tx.live.opt.SaveCheckpoint(scope.ctx, scope.input, data)
+	}
+	return checkpointError("SaveCheckpoint", err)
+}
+
+// loadCheckpoint is farm.LoadCheckpoint.
+func (s *hostPackages) loadCheckpoint(v any) (bool, error) {
+	s.ownTask()
+	if err := checkpoint.CheckTarget(v); err != nil {
+		return false, checkpointError("LoadCheckpoint", err)
+	}
+	c := &s.submissions.Load().checkpointLink
+	c.checkpointMu.Lock()
+	scope := c.scope
+	c.checkpointMu.Unlock()
+	if has := scope.refusal() == nil; !has {
+		return false, nil
+	}
+	if err := scope.checkType(v); err != nil {
+		return false, checkpointError("LoadCheckpoint", err)
+	}
+	data, err := scope.tx.live.opt.LoadCheckpoint(scope.ctx, scope.input)
+	if err == nil && len(data) > 0 {
+		err = checkpoint.Decode(data, v)
+	}
+	return err == nil && len(data) > 0, checkpointError("LoadCheckpoint", err)
+}
+
+// checkpointError returns an error of a type that a namespace can keep, or nil.
+func checkpointError(function string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.New("farm." + function + ": " + err.Error())
+}
+
+// scopeForSaving returns the scope of the running code, and an error if it cannot save now.
+func (s *submissions) scopeForSaving() (checkpointScope, error) {
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	scope := s.scope
+	if err := scope.refusal(); err != nil {
+		return scope, err
+	}
+	if s.mark() > scope.submitted {
+		return scope, errors.New("the code has submitted a task, which a later attempt would not repeat: submit and send after the last checkpoint")
+	}
+	if s.votesToStop.Load() {
+		return scope, errors.New("the code has voted to stop, which a later attempt would not repeat: vote after the last checkpoint")
+	}
+	err := scope.tx.checkUnchanged("")
+	for _, g := range scope.tx.live.guests.used {
+		if err == nil {
+			err = g.tx.checkUnchanged(" of namespace " + g.name)
+		}
+	}
+	return scope, err
+}
+
+// checkUnchanged returns an error if a variable that existed before the run has another value now. of
+// follows its name in the error.
+func (t *tx) checkUnchanged(of string) error {
+	const remedy = "which a later attempt would not repeat: change variables after the last checkpoint"
+	var roots []value.Root
+	for name, v := range t.touched {
+		if x := t.inst.vars[name]; x.item != nil {
+			roots = append(roots, value.Root{Name: name, Type: v.Type, Value: x.v})
+		}
+	}
+	if len(roots) == 0 {
+		return nil
+	}
+	slices.SortFunc(roots, func(a, b value.Root) int { return strings.Compare(a.Name, b.Name) })
+	units, err := t.codec(t.env, t.live.lim.variable).Encode(roots)
+	if err != nil { // the old values could be encoded
+		return fmt.Errorf("the code has changed a variable%s, %s (%w)", of, remedy, err)
+	}
+	for _, u := range units {
+		old, err := item.ParseVar(u.Names[0], t.inst.vars[u.Names[0]].item)
+		if err != nil {
+			return err
+		}
+		if !t.hasSameValues(old.Data, u) {
+			return fmt.Errorf("the code has changed the variable %s%s, %s", strings.Join(u.Names, " or "), of, remedy)
+		}
+	}
+	return nil
+}
+
+// hasSameValues reports whether stored data has the values of a complete encoding. A patch can have given other numbers
+// to its objects, so data with other bytes is decoded and encoded again.
+func (t *tx) hasSameValues(stored []byte, u value.Unit) bool {
+	if bytes.Equal(stored, u.Data) {
+		return true
+	}
+	copies := make([]value.Root, len(u.Names))
+	for i, name := range u.Names {
+		copies[i] = value.Root{Name: name, Type: t.touched[name].Type, Value: reflect.New(t.inst.vars[name].v.Type()).Elem()}
+	}
+	codec := t.codec(t.env, t.live.lim.variable)
+	if codec.Decode(stored, copies) != nil { // other variables share the memory
+		return false
+	}
+	again, err := codec.Encode(copies)
+	return err == nil && bytes.Equal(again[0].Data, u.Data)
+}

@@ -1,0 +1,64 @@
+package live
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"farm/internal/engine/cell"
+	ns "farm/internal/namespace"
+	"farm/internal/value"
+)
+
+// maxStringTime limits the time for all calls of String that the display of a result needs.
+const maxStringTime = 3 * time.Second
+
+// displayTexts lets the methods String of a cell's value write its display. It runs after the commit, and makes
+// the next run decode changed variables again, so the methods cannot change the namespace. If one of them fails,
+// the display stays as it is.
+func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
+	if !t.showsTexts(u, res) {
+		return
+	}
+	t.live.opt.Storing.Gauge.BeforeRunning()
+	limit := maxStringTime
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	defer t.invalidateChanged()
+	list := make([]json.RawMessage, len(u.Out))
+	err := t.inst.eng.CallCompiled(ctx, func() error {
+		for i, v := range u.Out {
+			list[i] = value.DisplayWithMethods(t.inst.vars[v.Name].v, value.DefaultViewBytes)
+		}
+		return nil
+	})
+	if err != nil || t.inst.eng.Broken() {
+		t.live.spent = t.live.spent || t.inst.eng.Broken()
+		return
+	}
+	if slices.ContainsFunc(list, func(shown json.RawMessage) bool { return shown == nil }) {
+		return
+	}
+	display := list[0]
+	if len(list) > 1 {
+		display = jsonArray(list)
+	}
+	res.Display = string(display)
+	if bytes.Equal(display, res.JSON) {
+		res.Display = ""
+	}
+}
+
+// showsTexts reports whether the display of a cell's value calls String methods. u can be nil.
+func (t *tx) showsTexts(u *unit, res *ns.RunResult) bool {
+	isValueOfCell := u != nil && res.JSON != nil && t.run.Call == ""
+	if !isValueOfCell || !t.inst.eng.CompiledSeesMethods() {
+		return false
+	}
+	return slices.ContainsFunc(u.Out, func(v cell.Var) bool { return value.HasString(t.inst.vars[v.Name].v) })
+}

@@ -1,0 +1,263 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"io"
+	"reflect"
+	"strings"
+	"sync"
+
+	"farm/internal/engine/cell"
+	"farm/internal/engine/vm/rtype"
+	ns "farm/internal/namespace"
+	"farm/internal/value"
+)
+
+// engine is one instance of an engine, as a live namespace uses it.
+type engine interface {
+	// Load declares defs, which must be new to the instance, and prepares the function of
+	// the unit. It runs no code. After an error, the instance must not be used again.
+	Load(u *cell.Unit, defs []cell.Def) error
+	// LoadCount returns the number of calls of Load.
+	LoadCount() int
+	// Vars returns loaded variables by name: at least the requested ones. The values are
+	// addressable and remain valid as long as the instance.
+	Vars(names []string) (map[string]reflect.Value, error)
+	// Run runs the function of a loaded unit. It returns when the function and its
+	// goroutines have ended, or when ctx ends. Tasks that the code submits are added to s.
+	Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus
+	// Watch prepares many runs with ctx. The caller must call stop after them.
+	Watch(ctx context.Context) (stop func())
+	// Codec returns the codec's access to the types that values in interfaces have, for the
+	// namespace env.
+	Codec(env *cell.Env) value.Engine
+	// Host returns the variables of the host that cells can access.
+	Host() value.Host
+	// Literals returns the function literals that Codec has encountered in variables, by
+	// the names of the declarations that store them.
+	Literals() map[string]*cell.Literal
+	// Aliased reports whether Codec encoded a copy of memory that belongs to another
+	// variable since the last call of Aliased.
+	Aliased() bool
+	// ErrorText returns the text of the error in v. It can run the error's methods.
+	ErrorText(ctx context.Context, v reflect.Value) string
+	// CallCompiled runs f, compiled code that can call methods of the engine's values.
+	// CompiledSeesMethods reports whether compiled code finds these methods.
+	CallCompiled(ctx context.Context, f func() error) error
+	CompiledSeesMethods() bool
+	// Broken reports whether the instance must not be used again.
+	Broken() bool
+	// Close releases the instance. It must not be used again.
+	Close()
+	// TranslateError converts an error of Load into an error of package namespace.
+	TranslateError(err error) error
+}
+
+// runStatus describes how a run ended.
+type runStatus struct {
+	err    error // an error of package namespace, errExited or the context's error
+	broken bool  // do not use the instance again if the task fails
+	spent  bool  // code is still running that nothing can stop
+}
+
+// errExited is the error of code that ended its cell with exit code 0.
+var errExited = errors.New("namespace/live: the code ended the cell")
+
+// engineVar is a variable in an engine instance.
+type engineVar struct {
+	v    reflect.Value
+	zero reflect.Value
+	item []byte // the stored item with the same value; nil if unknown
+}
+
+func (s *engineVar) clear() { s.v.Set(s.zero); s.item = nil }
+
+// instance is an engine instance with its loaded declarations and variables. Declarations
+// remain loaded when another namespace becomes current. That is safe, because code can use
+// only the names that the front end checked it against.
+type instance struct {
+	eng   engine
+	gate  *outputGate
+	defs  map[string]cell.Hash
+	keys  map[string]string // key in defs of each loaded name; a group has one key for several names
+	vars  map[string]*engineVar
+	units map[int]bool
+
+	tracker value.Tracker // finds the changes of large variables
+
+	guests     map[string]*instance // imported namespaces, by their main alias
+	mainAlias  map[string]string    // as in guestList, for all runs so far
+	guestLoads int                  // units that the guests have loaded
+}
+
+func emptyInstance(g *outputGate) *instance {
+	return &instance{gate: g, defs: map[string]cell.Hash{}, keys: map[string]string{}, vars: map[string]*engineVar{}, units: map[int]bool{},
+		guests: map[string]*instance{}, mainAlias: map[string]string{}}
+}
+
+// newInstance creates an instance of the named engine for units that comp compiles.
+func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, error) {
+	if err := checkSupported(name); err != nil {
+		return nil, err
+	}
+	g := &outputGate{}
+	opt.Stdout, opt.Stderr = gatedWriter{g, opt.Stdout}, gatedWriter{g, opt.Stderr}
+	if progress := opt.Progress; progress != nil {
+		opt.Progress = func(done, total int) {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			if !g.closed {
+				progress(done, total)
+			}
+		}
+	}
+	inst := emptyInstance(g)
+	inst.tracker.Notes = opt.Storing.Notes
+	var err error
+	if name == ns.EngineVM {
+		inst.eng, err = newVMEngine(comp, opt)
+	} else {
+		inst.eng, err = newYaegiEngine(opt, g.close, inst.defs)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return inst, nil
+}
+
+var checkStoredTypes = sync.OnceValue(value.CheckGoVersion)
+
+// checkSupported refuses all cells of an engine if this build of farm could compute or store wrong
+// values with it.
+func checkSupported(engine string) error {
+	err := checkStoredTypes()
+	if err == nil && engine == ns.EngineVM {
+		err = rtype.Supported()
+	}
+	if err != nil {
+		return &ns.NotAllowedError{What: "this cell", Why: err.Error(), Pos: "1:1"}
+	}
+	return nil
+}
+
+// outputGate closes when an engine instance is discarded. Code that still runs there can
+// then no longer write into the output of later tasks.
+type outputGate struct {
+	mu     sync.Mutex
+	closed bool
+}
+
+func (g *outputGate) close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.closed = true
+}
+
+type gatedWriter struct {
+	g *outputGate
+	w io.Writer
+}
+
+func (x gatedWriter) Write(p []byte) (int, error) {
+	x.g.mu.Lock()
+	defer x.g.mu.Unlock()
+	if x.g.closed {
+		return 0, io.ErrClosedPipe
+	}
+	return x.w.Write(p)
+}
+
+// compatible reports whether the instance has no other declaration under a name that the
+// unit uses.
+func (inst *instance) compatible(u *cell.Unit) bool {
+	if inst.units[u.Number] {
+		return true
+	}
+	for _, d := range u.Defs {
+		if h, ok := inst.defs[d.Key]; ok && h != d.Hash {
+			return false
+		}
+		for name := range strings.SplitSeq(d.Key, ",") {
+			if key, ok := inst.keys[name]; ok && key != d.Key {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (inst *instance) loadAll(units []*unit) error {
+	for _, u := range units {
+		if u == nil {
+			continue
+		}
+		if err := inst.load(u.Unit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// load loads the unit and those of its definitions that are missing.
+func (inst *instance) load(u *cell.Unit) error {
+	if inst.units[u.Number] {
+		return nil
+	}
+	var fresh []cell.Def
+	var names []string
+	for _, d := range u.Defs {
+		if _, ok := inst.defs[d.Key]; !ok {
+			fresh = append(fresh, d)
+			names = append(names, d.Key)
+		}
+	}
+	if err := inst.eng.Load(u, fresh); err != nil {
+		return err
+	}
+	for _, d := range fresh {
+		inst.defs[d.Key] = d.Hash
+		for name := range strings.SplitSeq(d.Key, ",") {
+			inst.keys[name] = d.Key
+		}
+	}
+	all, err := inst.eng.Vars(names)
+	if err != nil {
+		return err
+	}
+	for _, n := range names {
+		v, ok := all[n]
+		if !ok || !v.CanSet() || inst.vars[n] != nil {
+			continue
+		}
+		zero := reflect.New(v.Type()).Elem()
+		zero.Set(v)
+		inst.vars[n] = &engineVar{v: v, zero: zero}
+	}
+	inst.units[u.Number] = true
+	return nil
+}
+
+// releaseVars drops the decoded variables. A run that needs them decodes them again.
+func (inst *instance) releaseVars() {
+	for name, v := range inst.vars {
+		if v.item != nil {
+			v.clear()
+			inst.tracker.Forget(name)
+		}
+	}
+}
+
+// orDiscard returns w, or io.Discard if w is nil.
+func orDiscard(w io.Writer) io.Writer {
+	if w == nil {
+		return io.Discard
+	}
+	return w
+}
+
+// close releases the instance and discards the output of code that still runs in it.
+func (inst *instance) close() {
+	inst.gate.close()
+	inst.eng.Close()
+}

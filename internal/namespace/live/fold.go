@@ -1,0 +1,51 @@
+package live
+
+import (
+	"encoding/json"
+	"fmt"
+	"go/types"
+	"slices"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/command/argv"
+	ns "farm/internal/namespace"
+	"farm/internal/tables/records"
+)
+
+// matchResults gives the results for a fold the keys of its parameters: num_reads becomes NumReads.
+func (t *tx) matchResults(u *unit) error {
+	keys := records.NewFoldKeys(parametersOf(u))
+	if keys == nil {
+		return nil
+	}
+	t.run.Inputs = slices.Clone(t.run.Inputs)
+	isOutput := t.run.InputType == argv.OutputType
+	for i, result := range t.run.Inputs {
+		if isOutput {
+			result, _ = argv.DecodeOutput(result) // the call reports an error
+		}
+		arrivesExactly := t.encodedInput(i) != nil && len(u.In) == 1 && hasTypeOf(t.encodedInput(i), u.In[0])
+		if arrivesExactly || !plainjson.Valid(result) {
+			continue
+		}
+		matched, err := keys.Match(result)
+		switch {
+		case err != nil:
+			return &ns.CallError{Func: t.run.Call, Input: i, Err: fmt.Errorf("%w: %w", ns.ErrBadValue, err)}
+		case matched == nil:
+		case isOutput:
+			t.run.Inputs[i] = argv.EncodeOutput(matched)
+		default:
+			t.run.Inputs[i] = json.RawMessage(matched)
+		}
+	}
+	return nil
+}
+
+func parametersOf(u *unit) *records.Type {
+	var list []*types.Var
+	for _, v := range u.In {
+		list = append(list, types.NewParam(0, nil, v.Name, v.Type))
+	}
+	return records.Parameters(types.NewSignatureType(nil, nil, nil, types.NewTuple(list...), nil, false))
+}

@@ -1,0 +1,202 @@
+package live
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/internal/engine/cell"
+	ns "farm/internal/namespace"
+	"farm/internal/namespace/internal/item"
+	"farm/internal/work/nsimport"
+)
+
+// A guest is a namespace that a run imports. It shares the machine of the run's instance, but has its
+// own declarations and variables there, under its alias. An empty unit for the members that the code
+// uses decodes and encodes them, just as in the guest's own tasks.
+//
+// Compiled code depends on the aliases and on the declarations of the guests, and not on their names.
+// So one unit serves a transfer between any two accounts.
+type guest struct {
+	name, alias string
+	unit        *unit
+	tx          tx
+}
+
+// guestList holds the guests of the current run. The zero value has none.
+type guestList struct {
+	byName    map[string]cell.Guest
+	mainAlias map[string]string // alias under which a guest is loaded, by each of its aliases
+	key       string            // identifies the aliases and the declarations behind them
+	nameless  string            // source of a private cell without the names of its namespaces
+	used      []*guest          // guests whose members the code can reach
+}
+
+// findGuests prepares the compilation of a run that has imports.
+func (l *Loaded) findGuests(r ns.Run) (g guestList, err error) {
+	if len(r.Imports) == 0 || l.engine != ns.EngineVM {
+		return g, nil
+	}
+	specs := nsimport.List(r.Source)
+	aliases := l.env.Aliases(specs)
+	g.byName, err = r.Imports.Guests(aliases, func(items ns.Items) (*cell.Env, error) { return l.envOf(items, fingerprintOf(items)) })
+	if err != nil {
+		return g, err
+	}
+	g.mainAlias = make(map[string]string, len(aliases))
+	var key []byte
+	for _, alias := range slices.Sorted(maps.Keys(aliases)) {
+		if x, ok := g.byName[aliases[alias]]; ok {
+			g.mainAlias[alias] = x.Alias
+			hash := x.Env.Hash()
+			key = append(append(key, alias+"="+x.Alias+":"...), hash[:]...)
+		}
+	}
+	g.key = string(key)
+	if r.Discard && r.Call == "" && len(specs) == len(g.mainAlias) {
+		text := []byte(r.Source)
+		for _, im := range specs {
+			if im.Alias != im.Namespace {
+				clear(text[im.Offset:][:len(im.Namespace)])
+			}
+		}
+		g.nameless = string(text)
+	}
+	return g, nil
+}
+
+// compileGuests compiles the members of the guests that the units use.
+func (l *Loaded) compileGuests(r ns.Run, units ...*unit) error {
+	for name, x := range l.guests.byName {
+		var members []string
+		for _, u := range units {
+			if u != nil {
+				members = append(members, u.GuestMembers[x.Alias]...)
+			}
+		}
+		if len(members) == 0 {
+			continue
+		}
+		host := &Loaded{lim: l.lim, items: r.Imports[name], env: x.Env, engineCache: l.engineCache}
+		host.opt.Storing.Gauge = l.opt.Storing.Gauge
+		host.opt.Storing.Notes = l.opt.Storing.Notes.In(name)
+		u, err := host.unit(unitKey{env: x.Env.Hash()}, x.Env, members...)
+		if e, ok := errors.AsType[*ns.MissingImportsError](err); ok {
+			return &ns.CompileError{Msgs: []string{fmt.Sprintf("the task can reach a function of namespace %s, directly or through a method, that imports namespace %s. "+
+				"Such code runs only in %s: call it with farm.Send",
+				name, strings.Join(e.Namespaces, ", "), name)}}
+		}
+		if err != nil {
+			return fmt.Errorf("namespace %s: %w", name, err)
+		}
+		l.guests.used = append(l.guests.used, &guest{name, x.Alias, u, tx{live: host, env: x.Env, touched: map[string]cell.Var{}}})
+	}
+	return nil
+}
+
+// checkOmitted returns an error if the units or the guests need values that the run lacks.
+func (l *Loaded) checkOmitted(r ns.Run, units ...*unit) error {
+	if len(r.Omitted) == 0 {
+		return nil
+	}
+	needed := map[ns.ItemName]bool{}
+	add := func(namespace string, u *unit) {
+		for _, v := range u.Vars {
+			needed[ns.ItemName{Namespace: namespace, Key: item.VarPrefix + v.Name}] = true
+		}
+	}
+	for _, u := range units {
+		if u != nil {
+			add(r.Task.Namespace, u)
+		}
+	}
+	for _, g := range l.guests.used {
+		add(g.name, g.unit)
+	}
+	if missing := slices.DeleteFunc(slices.Clone(r.Omitted), func(x ns.ItemName) bool { return !needed[x] }); len(missing) > 0 {
+		return &ns.MissingValuesError{Items: missing}
+	}
+	return nil
+}
+
+// maxGuestLoads is the number of units of guests after which an instance is replaced.
+const maxGuestLoads = 4096
+
+// fitsGuests reports whether the aliases have no other meaning in the instance.
+func (inst *instance) fitsGuests(g *guestList) bool {
+	for alias, main := range g.mainAlias {
+		if old, ok := inst.mainAlias[alias]; ok && old != main {
+			return false
+		}
+	}
+	return inst.guestLoads < maxGuestLoads && !slices.ContainsFunc(g.used, func(x *guest) bool {
+		return inst.guests[x.alias] != nil && !inst.guests[x.alias].compatible(x.unit.Unit)
+	})
+}
+
+// loadGuests loads the declarations of the guests.
+func (inst *instance) loadGuests(g *guestList) error {
+	for alias, main := range g.mainAlias {
+		if inst.mainAlias[alias] != "" {
+			continue
+		}
+		inst.mainAlias[alias] = main
+		if eng := inst.eng.(*vmEngine).addGuest(alias, main); inst.guests[main] == nil {
+			inst.guests[main] = emptyInstance(inst.gate)
+			inst.guests[main].eng = eng
+		}
+	}
+	for _, x := range g.used {
+		x.tx.inst = inst.guests[x.alias]
+		if !x.tx.inst.units[x.unit.Number] {
+			inst.guestLoads++
+		}
+		if err := x.tx.inst.load(x.unit.Unit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loadVars decodes the variables of the guests.
+func (g *guestList) loadVars() error {
+	for _, x := range g.used {
+		if err := x.tx.loadVars(x.unit); err != nil {
+			return fmt.Errorf("namespace %s: %w", x.name, err)
+		}
+	}
+	return nil
+}
+
+// changes returns the deltas of the guests that the run has changed.
+func (g *guestList) changes() (deltas map[string]ns.Delta, err error) {
+	for _, x := range g.used {
+		if err = x.tx.encodeChanges(); err == nil && !x.tx.delta.Empty() {
+			err = x.tx.finishDelta()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("namespace %s: %w", x.name, err)
+		}
+		if x.tx.delta.Empty() {
+			continue
+		}
+		if deltas == nil {
+			deltas = map[string]ns.Delta{}
+		}
+		deltas[x.name] = x.tx.delta
+	}
+	return deltas, nil
+}
+
+// clearVars releases the values of the guests. They can share memory with other namespaces now, so
+// the next run must decode them again.
+func (g *guestList) clearVars() {
+	for _, x := range g.used {
+		for name := range x.tx.touched {
+			x.tx.inst.vars[name].clear()
+			x.tx.inst.tracker.Forget(name)
+		}
+	}
+}

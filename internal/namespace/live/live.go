@@ -1,0 +1,505 @@
+// Package live runs cells in live namespaces. A [Loaded] is a namespace that is loaded
+// into an engine. It is not meant for users.
+//
+// A Loaded caches the items of a stored namespace. Unless it has a draft, it can be discarded at
+// any time, because the items contain everything. Run it in a process whose loss is acceptable: a
+// cell can end the process (see package yaegi). The package uses neither network nor disk.
+// Of the task that runs a cell, it knows only the facts that the cell can ask for.
+//
+// There are two engines: vm, which executes type-checked Go, and the interpreter yaegi,
+// whose code package cell rewrites first. Each namespace uses one of them. Both use the
+// same codec for variables.
+//
+// Three caches make runs fast. A checked cell is stored under its source and the
+// declarations that it was checked against. An engine keeps loaded functions by their
+// content. A variable is decoded only before code runs that can access it, and only if the
+// engine does not hold its current value. So a switch to another namespace changes a few
+// pointers. If the two namespaces give one name different meanings, another engine instance
+// is used.
+//
+// After a run, a value.Tracker encodes the variables that the code could reach, but of a large variable
+// only the parts that may have changed. The rounds of a loop can put that off (draft.go).
+package live
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire/changes"
+	"farm/internal/engine/cell"
+	"farm/internal/engine/vm"
+	ns "farm/internal/namespace"
+	"farm/internal/namespace/internal/item"
+	"farm/internal/namespace/subtask"
+	"farm/internal/value"
+	"farm/internal/work/nsimport"
+)
+
+// Limits of the caches. Everything in them can be computed again.
+const (
+	maxInstances   = 4        // engine instances at a time
+	maxLoads       = 500      // loads before an instance is replaced: instances never free code and can become slow
+	maxUnits       = 2000     // checked cells
+	maxEnvs        = 500      // environments
+	maxParsed      = 64 << 20 // bytes of source that a compiler reads before it is replaced
+	minMethodsLeft = 2048     // free method entries in the process below which old instances are closed before a new one is made
+)
+
+// DefaultStackBytes is the default of LoadOptions.StackBytes.
+const DefaultStackBytes = 64 << 20
+
+// LoadOptions configure a Loaded.
+type LoadOptions struct {
+	Stdout, Stderr io.Writer // receive the output of cells; nil discards it
+	Limits         ns.Limits
+	// Progress, if set, is called for each farm.Progress of a cell, from any goroutine.
+	Progress func(done, total int)
+	// SaveCheckpoint and LoadCheckpoint store and return the encoded checkpoint of the input with the given
+	// index. Set both or none. Cells call them from any goroutine, with the context of Run.
+	SaveCheckpoint func(ctx context.Context, input int, data []byte) error
+	LoadCheckpoint func(ctx context.Context, input int) (data []byte, err error)
+	// NextInput, if set, is called by Run before each call of a function except the first.
+	NextInput func()
+	// StackBytes limits the stack of one goroutine in the engine vm. 0 means
+	// DefaultStackBytes. Yaegi uses the stack of the process, which this option does not
+	// limit.
+	StackBytes int
+	// Stuck, if set, makes the engine vm run cells in the goroutine that calls Run. This is
+	// faster than a goroutine for each cell. If code must end but continues for a second in
+	// compiled code, nothing can stop it. Run then never returns. Instead, another
+	// goroutine calls Stuck with the error that Run would have returned. Set it only if the
+	// process exits after that.
+	Stuck func(error)
+	// Storing serves farm's worker.
+	Storing changes.Storing
+}
+
+// Loaded is a live namespace. Its methods are not safe for concurrent use.
+type Loaded struct {
+	opt LoadOptions
+	lim limits
+
+	items       ns.Items
+	fingerprint fingerprint // identifies the declarations in items
+	env         *cell.Env
+	spent       bool                     // see Spent
+	sources     subtask.Sources          // checks the source of submitted tasks
+	guests      guestList                // namespaces that the current run imports
+	condition   nsimport.Condition       // of the last run
+	patches     map[string]changes.Patch // see Patches
+	draft       *draft                   // nil unless the engine has changes that the items lack
+	keeps       bool                     // the present run has come through RunKeeping
+
+	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
+
+	*engineCache // cache of the current engine
+	caches       map[string]*engineCache
+}
+
+// Values that only pass through a run get no further memory, so they have lower defaults than variables.
+const (
+	maxPassedValue  = 64 << 20  // encoded bytes of a result or an argument
+	maxPassedValues = 256 << 20 // of all messages of a run
+)
+
+// limits are the limits of a Loaded. Value and Delta apply to results, arguments and messages.
+type limits struct {
+	ns.Limits
+	variable, changes int // the same for the variables of the namespace
+}
+
+func limitsOf(given ns.Limits) limits {
+	given = given.WithDefaults()
+	l := limits{given, given.Value, given.Delta}
+	if l.Value == ns.DefaultMaxValue {
+		l.Value = maxPassedValue
+	}
+	l.Delta = min(l.Delta, maxPassedValues)
+	return l
+}
+
+// engineCache holds everything that was computed for one engine. All of it can be computed
+// again.
+type engineCache struct {
+	engine    string
+	comp      *cell.Compiler
+	envs      map[fingerprint]*cell.Env
+	units     map[unitKey]*unit
+	instances []*instance // most recently used first
+}
+
+// New returns an empty live namespace. It is cheap: engine instances are created on demand.
+func New(opt LoadOptions) *Loaded {
+	if opt.StackBytes <= 0 {
+		opt.StackBytes = DefaultStackBytes
+	}
+	opt.Stdout, opt.Stderr = orDiscard(opt.Stdout), orDiscard(opt.Stderr)
+	l := &Loaded{opt: opt, lim: limitsOf(opt.Limits), items: ns.Items{}, caches: map[string]*engineCache{}}
+	l.useEngine(ns.DefaultEngine)
+	return l
+}
+
+// useEngine makes engine the current engine.
+func (l *Loaded) useEngine(engine string) {
+	if l.engineCache != nil && l.engineCache.engine == engine {
+		return
+	}
+	c := l.caches[engine]
+	if c == nil {
+		c = &engineCache{engine: engine}
+		c.reset()
+		l.caches[engine] = c
+	}
+	l.engineCache, l.env = c, nil
+}
+
+// reset discards the cache.
+func (c *engineCache) reset() {
+	c.closeInstances()
+	value.ClearCache() // the types of the old compiler
+	c.comp = cell.NewCompilerFor(ns.Target(c.engine))
+	c.envs, c.units = map[fingerprint]*cell.Env{}, map[unitKey]*unit{}
+}
+
+// Restore replaces the content of the namespace by items. It keeps the values of the map
+// but not the map itself. If items are damaged, it returns ns.ErrCorrupt and leaves an
+// empty namespace.
+func (l *Loaded) Restore(items ns.Items) error {
+	l.dropDraft()
+	l.items, l.fingerprint, l.env = maps.Clone(items), fingerprintOf(items), nil
+	if l.items == nil {
+		l.items = ns.Items{}
+	}
+	return l.resolveEnv()
+}
+
+// Update applies a delta that another process made. If the result is damaged, it returns
+// ns.ErrCorrupt and leaves an empty namespace.
+func (l *Loaded) Update(d ns.Delta) error {
+	l.apply(d)
+	for _, key := range d.Delete {
+		if name, isVar := strings.CutPrefix(key, item.VarPrefix); isVar {
+			l.releaseVar(name)
+		}
+	}
+	return l.resolveEnv()
+}
+
+// releaseVar drops the decoded value of a removed variable. An array stays, see releaseInvalid.
+func (c *engineCache) releaseVar(name string) {
+	for _, inst := range c.instances {
+		if v := inst.vars[name]; v != nil && v.v.Kind() != reflect.Array {
+			v.clear()
+		}
+		inst.tracker.Forget(name)
+	}
+}
+
+// resolveEnv finds the environment (the declarations) of the current items. Variables are
+// decoded later, when code needs them.
+func (l *Loaded) resolveEnv() error {
+	engine, err := ns.EngineOf(l.items)
+	if err == nil {
+		err = l.resolveEnvFor(engine)
+	}
+	if err != nil {
+		l.items, l.fingerprint = ns.Items{}, fingerprint{}
+		l.useEngine(ns.DefaultEngine)
+		l.env, _ = ns.Env(l.comp, nil)
+	}
+	return err
+}
+
+// resolveEnvFor selects an engine and finds the environment of the items for it.
+func (l *Loaded) resolveEnvFor(engine string) error {
+	l.useEngine(engine)
+	isFull := len(l.envs) > maxEnvs || len(l.units) > maxUnits || l.comp.Size() > maxParsed
+	if isFull && l.draft == nil {
+		l.reset()
+	}
+	var err error
+	l.env, err = l.envOf(l.items, l.fingerprint)
+	return err
+}
+
+// envOf returns the environment of items with the given fingerprint.
+func (c *engineCache) envOf(items ns.Items, f fingerprint) (*cell.Env, error) {
+	if env := c.envs[f]; env != nil {
+		return env, nil
+	}
+	env, err := ns.Env(c.comp, items)
+	if err == nil {
+		c.envs[f] = env
+	}
+	return env, err
+}
+
+func (l *Loaded) apply(d ns.Delta) {
+	for k, v := range d.Put {
+		if old, ok := l.items[k]; ok {
+			l.fingerprint.remove(k, old)
+		}
+		l.fingerprint.add(k, v)
+		l.items[k] = v
+	}
+	for _, k := range d.Delete {
+		if old, ok := l.items[k]; ok {
+			l.fingerprint.remove(k, old)
+			delete(l.items, k)
+		}
+	}
+}
+
+// Rollback discards all engine instances, so that the next run decodes every variable from
+// the items. A failed Run has already undone its changes. Call Rollback only if the memory
+// of the engines is suspect.
+func (l *Loaded) Rollback() error {
+	l.Close()
+	return l.resolveEnv()
+}
+
+// Items returns the current items. The caller must not modify the map. The next method call
+// can modify it.
+func (l *Loaded) Items() ns.Items { return l.items }
+
+// Patches returns, for some keys in the delta of a Run that has just succeeded, the patch that turns the item
+// before the run into the new item. It serves farm's worker.
+func (l *Loaded) Patches() map[string]changes.Patch { return l.patches }
+
+// Spent reports whether code of a failed run may still be running and cannot be stopped.
+// That code cannot change the namespace, but it uses CPU time and memory. Replace the
+// process soon.
+func (l *Loaded) Spent() bool { return l.spent }
+
+// Close closes the engine instances. The namespace remains usable.
+func (l *Loaded) Close() {
+	for _, c := range l.caches {
+		c.closeInstances()
+	}
+}
+
+func (c *engineCache) closeInstances() {
+	for _, inst := range c.instances {
+		inst.close()
+	}
+	c.instances = nil
+}
+
+// selectEngine switches to the engine that the run requests. It returns an error if the
+// namespace already belongs to another engine.
+func (l *Loaded) selectEngine(r ns.Run) error {
+	if r.Engine == "" || r.Engine == l.engine {
+		return nil
+	}
+	engine, err := ns.ChooseEngine(l.items, r.Engine)
+	if err != nil {
+		return err
+	}
+	return l.resolveEnvFor(engine)
+}
+
+// Run executes a cell, calls of a function, or both. The delta in the result is already
+// applied. If Run fails, the namespace is unchanged. The error is one of package namespace,
+// or the error of ctx.
+func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
+	if _, asked, ok := cell.CutReplacing(r.Source); ok && !r.Discard && r.Call == "" {
+		if l.draft != nil {
+			return ns.RunResult{}, ErrDraft
+		}
+		l.keeps = false
+		return l.runReplacing(ctx, r, asked)
+	}
+	return l.runOnce(ctx, r)
+}
+
+// runOnce is Run without the removal of values that do not fit.
+func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
+	l.condition, l.patches = nsimport.Condition{}, nil
+	if err := l.checkRun(r); err != nil {
+		return ns.RunResult{}, err
+	}
+	if err := l.resolveEnv(); err != nil {
+		return ns.RunResult{}, err
+	}
+	if err := l.selectEngine(r); err != nil {
+		return ns.RunResult{}, err
+	}
+	if err := ctx.Err(); err != nil {
+		return ns.RunResult{}, err
+	}
+	defer func() { l.guests = guestList{} }()
+	main, call, err := l.prepare(r)
+	if err != nil {
+		return ns.RunResult{}, err
+	}
+	keeps := l.mayKeep(r, main, call)
+	var inst *instance
+	if l.draft == nil {
+		inst, err = l.instanceFor(main, call)
+	} else {
+		inst, err = l.instanceWithDraft(keeps, main, call)
+	}
+	if err != nil {
+		return ns.RunResult{}, err
+	}
+	t := &tx{live: l, inst: inst, run: r, keeps: keeps, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim.Limits}}
+	if omitsJSON := l.opt.Storing.OmitsJSON; omitsJSON != nil {
+		t.submissions.omitsJSON = omitsJSON()
+	}
+	res, err := t.do(ctx, main, call)
+	res.Submissions = t.submissions.close()
+	res.VotesToStop = t.submissions.votesToStop.Load()
+	l.condition = t.condition(main, len(res.Submissions) > 0)
+	if err == nil {
+		t.displayTexts(ctx, main, &res)
+	}
+	t.cleanUp(err != nil)
+	if err != nil {
+		return ns.RunResult{}, err
+	}
+	return res, nil
+}
+
+// cleanUp removes from the engine what the next run must not see.
+func (t *tx) cleanUp(failed bool) {
+	l := t.live
+	l.guests.clearVars()
+	if t.run.Discard || len(l.guests.used) > 0 {
+		t.invalidateVars()
+	} else if failed {
+		t.invalidateChanged()
+	}
+	if t.run.Discard || failed {
+		t.releaseInvalid()
+	}
+	if (failed && t.broken) || t.inst.eng.Broken() {
+		l.closeInstance(t.inst)
+	}
+	if failed && l.draft != nil {
+		l.draft.spoilt = true
+	}
+}
+
+func (l *Loaded) checkRun(r ns.Run) error {
+	if len(r.Source) > l.lim.Source {
+		return &ns.LimitError{What: "source", Limit: int64(l.lim.Source), Got: int64(len(r.Source))}
+	}
+	if len(r.Inputs) > l.lim.Inputs {
+		return &ns.LimitError{What: "inputs", Limit: int64(l.lim.Inputs), Got: int64(len(r.Inputs))}
+	}
+	return nil
+}
+
+// prepare compiles a run with its guests, and checks that it can start.
+func (l *Loaded) prepare(r ns.Run) (main, call *unit, err error) {
+	if l.guests, err = l.findGuests(r); err != nil {
+		return nil, nil, err
+	}
+	if main, call, err = l.compile(r); err != nil {
+		return nil, nil, err
+	}
+	if main != nil && !r.Discard {
+		if err := cmp.Or(main.Unkeepable, ns.CheckStorable(main.Unit)); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := l.compileGuests(r, main, call); err != nil {
+		return nil, nil, err
+	}
+	return main, call, l.checkOmitted(r, main, call)
+}
+
+// compile checks the cell and the call of a run. main is nil without a cell, call is nil
+// without a call.
+func (l *Loaded) compile(r ns.Run) (main, call *unit, err error) {
+	env := l.env
+	if r.Source != "" || r.Call == "" {
+		if main, err = l.unit(unitKey{env: env.Hash(), source: r.Source}, env); err != nil {
+			return nil, nil, err
+		}
+		env = main.Env
+	}
+	if r.Message && env.Find(r.Call) == nil {
+		return nil, nil, &ns.CompileError{Msgs: []string{fmt.Sprintf("namespace %s has no function %s", r.Task.Namespace, r.Call)}}
+	}
+	if r.Call != "" {
+		call, err = l.unit(unitKey{env: env.Hash(), call: r.Call}, env)
+	}
+	return main, call, err
+}
+
+// instanceFor returns an engine instance in which the units are loaded. A used instance can
+// fail to load a unit because of code that it loaded earlier. Only the refusal of a new
+// instance is an error.
+func (l *Loaded) instanceFor(units ...*unit) (*instance, error) {
+	for {
+		inst, err := l.compatibleInstance(units)
+		if err != nil {
+			return nil, err
+		}
+		fresh := inst.eng.LoadCount() == 0
+		if err = inst.loadGuests(&l.guests); err == nil {
+			err = inst.loadAll(units)
+		}
+		if err == nil {
+			return inst, nil
+		}
+		l.closeInstance(inst)
+		if fresh {
+			return nil, inst.eng.TranslateError(err)
+		}
+	}
+}
+
+// compatibleInstance returns an instance whose declarations do not contradict the units,
+// and moves it to the front of the list.
+func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
+	at := slices.IndexFunc(l.instances, func(inst *instance) bool { return l.fits(inst, units) })
+	if at < 0 {
+		if l.engine == ns.EngineVM && vm.FreeMethodEntries() < minMethodsLeft {
+			l.closeInstances() // they hold method entries that the new instance may need
+		}
+		for _, old := range l.instances {
+			old.releaseVars() // otherwise each edit of a function would add a copy of them
+		}
+		inst, err := newInstance(l.engine, l.comp, l.opt)
+		if err != nil {
+			return nil, err
+		}
+		l.instances = append(l.instances, inst)
+		at = len(l.instances) - 1
+	}
+	inst := l.instances[at]
+	copy(l.instances[1:at+1], l.instances[:at])
+	l.instances[0] = inst
+	if len(l.instances) > maxInstances {
+		l.closeInstance(l.instances[maxInstances])
+	}
+	return inst, nil
+}
+
+// fits reports whether an instance can load the units.
+func (l *Loaded) fits(inst *instance, units []*unit) bool {
+	for _, u := range units {
+		if u != nil && !inst.compatible(u.Unit) {
+			return false
+		}
+	}
+	return inst.eng.LoadCount() < maxLoads && inst.fitsGuests(&l.guests)
+}
+
+func (c *engineCache) closeInstance(inst *instance) {
+	inst.close()
+	c.instances = slices.DeleteFunc(c.instances, func(other *instance) bool { return other == inst })
+}
+
+var errBug = errors.New("namespace/live: inconsistent state")
+
+func bug(f string, a ...any) error { return fmt.Errorf("%w: %s", errBug, fmt.Sprintf(f, a...)) }

@@ -1,0 +1,261 @@
+package live
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"go/types"
+	"reflect"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/engine/cell"
+	ns "farm/internal/namespace"
+	"farm/internal/namespace/internal/farm"
+	"farm/internal/value"
+	"farm/internal/value/numbers"
+)
+
+// A message carries each argument as an encoded value, which the receiver converts to the type of its parameter. The
+// JSON of an argument travels too if methods write it. So does the JSON of a small argument, which the farm shows as the
+// input of the task. If the messages of a task become large, they lose the JSON that their receivers can write themselves.
+
+const (
+	// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON without a need.
+	maxTwiceBytes = ns.MaxSubmissionBytes / 2
+	// maxPlainTwiceBytes replaces it for plain data with changes.Storing.OmitsJSON. Writing numbers as text takes a
+	// hundred times as long as encoding them.
+	maxPlainTwiceBytes = 256
+)
+
+// send is farm.Send.
+func (s *hostPackages) send(namespace, function string, args ...any) string {
+	if namespace == "" || function == "" {
+		panic("farm.Send: a message needs a namespace and a function")
+	}
+	sent := s.submissions.Load()
+	t, encoded := farm.Task{Namespace: namespace, Call: function}, make([][]byte, len(args))
+	for i, arg := range args {
+		var j []byte
+		var err error
+		encoded[i], j, err = sent.encodeOnce(sent.withoutBoxes(arg))
+		if err != nil {
+			panic(fmt.Sprintf("farm.Send: argument %d: %v", i+1, err))
+		}
+		t.Inputs = append(t.Inputs, string(j))
+	}
+	return sent.submitWith("farm.Send", t, farm.Needs{}, farm.Options{}, encoded)
+}
+
+// withoutBoxes returns an argument without the boxes that yaegi keeps in interfaces.
+func (s *submissions) withoutBoxes(arg any) any {
+	s.checkpointMu.Lock()
+	onYaegi := s.scope.yaegi
+	s.checkpointMu.Unlock()
+	if !onYaegi || arg == nil || !misleadsReflection(reflect.TypeOf(arg), map[reflect.Type]bool{}) {
+		return arg
+	}
+	opener := boxOpener{followsNested: true}
+	opener.replace = func(b box, depth int) any { return opener.opened(b.value, depth+1) }
+	return opener.opened(arg, 0)
+}
+
+// sentNumbers is a large slice of numbers in its two forms.
+type sentNumbers struct {
+	numbers.Encoding
+	json []byte
+}
+
+// encodeOnce is encodeArgument. The messages of a broadcast of numbers share its results.
+func (s *submissions) encodeOnce(arg any) (encoded, j []byte, err error) {
+	if last := s.lastNumbers.Load(); last != nil && last.Is(arg) {
+		return last.Bytes, last.json, nil
+	}
+	encoded, j, err = s.encodeArgument(arg)
+	if err == nil && numbers.Memory(arg) != nil {
+		s.lastNumbers.Store(&sentNumbers{numbers.EncodingOf(arg, encoded), j})
+	}
+	return encoded, j, err
+}
+
+// encodeArgument returns the two forms of an argument. The JSON can be empty.
+func (s *submissions) encodeArgument(arg any) (encoded, j []byte, err error) {
+	limit := s.lim.Value
+	encoded, err = value.FromGo(arg)
+	if _, refused := errors.AsType[*value.UnserializableError](err); refused { // perhaps only for a lock or an unexported function
+		encoded, err = value.Loose.Encode(reflect.ValueOf(arg))
+	}
+	if e, refused := errors.AsType[*value.UnserializableError](err); refused {
+		return nil, nil, fmt.Errorf("value%s is %s", e.Path, e.Reason)
+	}
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case len(encoded) > limit:
+		return nil, nil, &ns.LimitError{What: "encoded value", Limit: int64(limit), Got: int64(len(encoded))}
+	}
+	hasMethods := value.ReadsJSON(arg)
+	omitsPlain := s.omitsJSON && len(encoded) > maxPlainTwiceBytes && isPlainData(reflect.TypeOf(arg), 0)
+	if !hasMethods && (omitsPlain || len(encoded) > maxTwiceBytes) {
+		return encoded, nil, nil
+	}
+	if !hasMethods {
+		j, _ = value.Marshal(encoded, 0, value.MarshalOptions{}) // fails for some types of the standard library
+	}
+	if j == nil {
+		j, _ = plainjson.Marshal(arg) // a value with a cycle has no JSON, and needs none
+	}
+	return encoded, j, nil
+}
+
+// isPlainData reports whether a receiver can certainly write the JSON of a type from its encoding. It cannot for some
+// types of the standard library, which all have unexported fields.
+func isPlainData(t reflect.Type, depth int) bool {
+	const maxDepth = 8 // a type can contain itself
+	if t == nil || depth > maxDepth {
+		return false
+	}
+	switch kind := t.Kind(); kind {
+	case reflect.Slice, reflect.Array:
+		return isPlainData(t.Elem(), depth+1)
+	case reflect.Map:
+		return isPlainData(t.Key(), depth+1) && isPlainData(t.Elem(), depth+1)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if !f.IsExported() || !isPlainData(f.Type, depth+1) {
+				return false
+			}
+		}
+		return true
+	default:
+		return kind <= reflect.Float64 || kind == reflect.String
+	}
+}
+
+// argumentBytes returns the size of the arguments of a message, and 0 for other tasks.
+func argumentBytes(x *ns.Submission) (size int) {
+	for i, encoded := range x.Encoded {
+		size += len(encoded) + len(x.Inputs[i])
+	}
+	return size
+}
+
+// sizeWith returns the bytes of the submitted tasks together with the next one, without the arguments of messages. Arguments
+// can travel apart from the tasks, so they have the limit of the changes of a namespace.
+func (s *submissions) sizeWith(next *ns.Submission) (int, error) {
+	if s.bytes+next.Size() > ns.MaxSubmissionBytes {
+		dropSecondForm(next)
+		for i := min(s.shortened, len(s.list)); i < len(s.list); i++ {
+			removed := dropSecondForm(&s.list[i])
+			s.bytes, s.arguments = s.bytes-removed, s.arguments-removed
+		}
+		s.shortened = len(s.list)
+	}
+	arguments := s.arguments + argumentBytes(next)
+	if arguments > s.lim.Delta {
+		return 0, &ns.LimitError{What: "bytes of the messages of a task", Limit: int64(s.lim.Delta), Got: int64(arguments)}
+	}
+	return s.bytes + next.Size() - arguments, nil
+}
+
+// dropSecondForm removes the JSON that follows from the encoded values of a message, and returns the number of removed bytes.
+func dropSecondForm(x *ns.Submission) (removed int) {
+	for i, encoded := range x.Encoded {
+		if encoded == nil || len(x.Inputs[i]) == 0 {
+			continue
+		}
+		if j, err := value.Marshal(encoded, 0, value.MarshalOptions{}); err == nil && bytes.Equal(j, x.Inputs[i]) {
+			removed, x.Inputs[i] = removed+len(j), nil
+		}
+	}
+	return removed
+}
+
+// messageJSON returns the JSON of argument i of a message.
+func (t *tx) messageJSON(i int) ([]byte, error) {
+	if j := t.run.Inputs[i]; len(j) > 0 {
+		return j, nil
+	}
+	return value.Marshal(t.encodedInput(i), 0, value.MarshalOptions{})
+}
+
+// setMessageArgs sets the parameters of a function from the arguments of a message.
+func (t *tx) setMessageArgs(ctx context.Context, u *unit) error {
+	fixed, given := len(u.In), len(t.run.Inputs)
+	if u.Variadic {
+		fixed--
+	}
+	if given < fixed || given > fixed && !u.Variadic {
+		return fmt.Errorf("wrong number of arguments: %s takes %d, the message has %d", t.run.Call, fixed, given)
+	}
+	for _, v := range u.In {
+		t.inst.vars[v.Name].clear()
+	}
+	for i := range given {
+		v := u.In[min(i, fixed)]
+		to := t.inst.vars[v.Name].v
+		if i >= fixed {
+			to.Set(reflect.Append(to, reflect.Zero(to.Type().Elem())))
+			v, to = cell.Var{Type: v.Type.(*types.Slice).Elem()}, to.Index(i-fixed)
+		}
+		if err := t.setArgument(ctx, v, to, i); err != nil {
+			return fmt.Errorf("%w: argument %d of %s: %w", ns.ErrBadValue, i+1, t.run.Call, err)
+		}
+	}
+	return nil
+}
+
+// setArgument sets a parameter from argument i of a message.
+func (t *tx) setArgument(ctx context.Context, v cell.Var, to reflect.Value, i int) error {
+	encoded := t.encodedInput(i)
+	if t.setExactly(v.Type, to, encoded) {
+		return nil
+	}
+	parameter := value.Root{Name: "argument", Type: v.Type, Value: to}
+	if !t.needsJSON(parameter, i) {
+		return value.Argument.Decode(t.codec(t.env, t.live.lim.Value), encoded, 0, parameter)
+	}
+	j, err := t.messageJSON(i)
+	if err != nil {
+		return err
+	}
+	return t.setFromJSON(ctx, v, to, j)
+}
+
+// needsJSON reports whether the JSON methods of the sender or of the receiver convert argument i to another type.
+func (t *tx) needsJSON(parameter value.Root, i int) bool {
+	encoded, sent := t.encodedInput(i), t.run.Inputs[i]
+	if len(encoded) == 0 { // a stored message of an earlier release can have only JSON
+		return true
+	}
+	byMethods := t.live.jsonMethodsOf(t.env) != nil && value.ReadsJSON(parameter.Value.Interface())
+	if !byMethods && len(sent) > 0 {
+		j, err := value.Marshal(encoded, 0, value.MarshalOptions{})
+		byMethods = err != nil || !bytes.Equal(j, sent)
+	}
+	if !byMethods {
+		return false
+	}
+	hasSameFields := value.HasStructure(encoded, parameter) || value.SharesUnexported(encoded, parameter)
+	return !hasSameFields || value.CheckJSON(encoded, 0) == nil
+}
+
+// setExactly sets a parameter from an encoded value, and reports whether the types agree.
+func (t *tx) setExactly(typ types.Type, to reflect.Value, encoded []byte) bool {
+	codec, rt := t.codec(t.env, t.live.lim.Value), to.Type()
+	if engine, ok := codec.Engine.(value.FuncEngine); ok && types.IsInterface(typ) {
+		text, err := value.TypeString(encoded, 0)
+		if err == nil {
+			typ, rt, err = engine.TypeOf(text)
+		}
+		if err != nil || !rt.AssignableTo(to.Type()) {
+			return false
+		}
+	}
+	v := reflect.New(rt).Elem()
+	if codec.Decode(encoded, []value.Root{{Name: "argument", Type: typ, Value: v}}) != nil {
+		return false
+	}
+	to.Set(v)
+	return true
+}

@@ -1,0 +1,71 @@
+package live
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"farm/internal/engine/cell"
+	"farm/internal/value"
+)
+
+// After a cell has declared a variable again, pointers and closures keep the old variable. That is Go's rule, but
+// somebody who edits a parameter and runs its cell again expects the opposite, so the cell names them.
+
+// maxNamedReferrers is the greatest number of variables that are examined one by one, and named, for an old variable.
+const maxNamedReferrers = 10
+
+// reportOldVars names the variables that refer to an old variable after a successful run, in the output of the cell.
+func (t *tx) reportOldVars(u *unit) {
+	if u == nil || !t.moved || t.run.Discard {
+		return
+	}
+	for _, r := range u.Redeclared {
+		if r.Done != "" && !t.inst.vars[r.Done].v.Bool() {
+			continue
+		}
+		if referrers := t.referrersOf(r.Old); len(referrers) > 0 {
+			fmt.Fprintf(t.live.opt.Stderr, "This cell declares a new %[1]s, and a function or pointer in %[2]s keeps the earlier one. "+
+				"To use the new %[1]s there, set %[2]s again. A cell that assigns %[1]s with = changes it for all its users.\n", r.Name, strings.Join(referrers, ", "))
+		}
+	}
+}
+
+// referrersOf returns the variables from which a pointer, slice or closure leads into the memory of an old variable.
+// It asks the codec, which puts variables that share memory into one unit.
+func (t *tx) referrersOf(old cell.Var) (referrers []string) {
+	place := t.inst.vars[old.Name].v
+	// Without its value, the variable shares nothing but its own memory.
+	saved := reflect.New(place.Type()).Elem()
+	saved.Set(place)
+	place.SetZero()
+	defer place.Set(saved)
+	target := value.Root{Name: old.Name, Type: old.Type, Value: place}
+	candidates := t.sharersOf(target, slices.Sorted(maps.Keys(t.touched)))
+	for i, name := range candidates {
+		if i == maxNamedReferrers {
+			return append(referrers, "…")
+		}
+		referrers = append(referrers, t.sharersOf(target, []string{name})...)
+	}
+	return referrers
+}
+
+// sharersOf returns those of the named variables that share memory with a root, also through each other.
+func (t *tx) sharersOf(target value.Root, names []string) []string {
+	roots := []value.Root{target}
+	for _, name := range names {
+		if _, exists := t.env.Vars[name]; exists {
+			roots = append(roots, t.rootOf(name))
+		}
+	}
+	units, _ := t.codec(t.env, t.live.lim.variable).Encode(roots) // the run has stored these values
+	for _, u := range units {
+		if slices.Contains(u.Names, target.Name) {
+			return slices.DeleteFunc(u.Names, func(name string) bool { return name == target.Name })
+		}
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package live
+
+import (
+	"context"
+	"fmt"
+	"go/types"
+	"reflect"
+
+	"farm/internal/base/wire/exact"
+	ns "farm/internal/namespace"
+	"farm/internal/value"
+	"farm/internal/value/arguments"
+)
+
+// productInputs converts the inputs of a stage, each when its call begins. The lists that all inputs get would
+// otherwise be in memory once for each input.
+type productInputs struct {
+	run       *ns.Run
+	converter *arguments.Converter
+
+	index int // of the last converted input
+	input arguments.Input
+	err   error
+}
+
+func newProductInputs(run *ns.Run, u *unit) *productInputs {
+	return &productInputs{run: run, converter: arguments.NewConverter(run.Stage, parametersOf(u), run.Strict), index: -1}
+}
+
+func (p *productInputs) at(index int) (arguments.Input, error) {
+	if index != p.index {
+		p.index = index
+		p.input, p.err = p.converter.Convert(p.run.Inputs[index])
+	}
+	return p.input, p.err
+}
+
+// setProducts is setArgs for a run with a Stage.
+func (b *batch) setProducts(ctx context.Context, index int) error {
+	input, err := b.product.at(index)
+	if err != nil || len(b.unit.In) == 0 {
+		return err
+	}
+	if err := b.setJSONArgs(ctx, b.unit, input.JSON); err != nil {
+		return err
+	}
+	var parameters []reflect.Value
+	for _, v := range b.unit.In {
+		parameters = append(parameters, b.inst.vars[v.Name].v)
+	}
+	for x := range exact.Targets(input.Exact, parameters) {
+		to := value.Root{Name: "argument", Type: elementType(b.unit.In[x.Parameter].Type, x.Depth), Value: x.Value}
+		if b.setExactly(to.Type, to.Value, x.Unit) || !value.SharesUnexported(x.Unit, to) { // another type keeps its JSON
+			continue
+		}
+		if err := value.Argument.Decode(b.codec(b.env, b.live.lim.Value), x.Unit, 0, to); err != nil {
+			return fmt.Errorf("%w: argument %d: %w", ns.ErrBadValue, x.Parameter+1, err)
+		}
+	}
+	return nil
+}
+
+// elementType returns the type of the elements in so many nested lists. An interface holds them as interfaces.
+func elementType(t types.Type, depth int) types.Type {
+	for depth > 0 {
+		switch u := t.Underlying().(type) {
+		case *types.Pointer:
+			t = u.Elem()
+		case interface{ Elem() types.Type }:
+			t, depth = u.Elem(), depth-1
+		default:
+			return t
+		}
+	}
+	return t
+}

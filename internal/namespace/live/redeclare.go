@@ -1,0 +1,211 @@
+package live
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"farm/internal/engine/cell"
+	"farm/internal/namespace/internal/item"
+)
+
+// A cell that declares a variable again makes a new one. If anything can still refer to the old
+// variable, the run decodes it into a variable of the unit, together with all variables that refer to
+// it. After the run it is memory without a name, which the codec stores with these variables.
+
+// storage returns the variable into which the stored value of a variable is decoded.
+func (u *unit) storage(name string) cell.Var {
+	if old, ok := u.old[name]; ok {
+		return old
+	}
+	return u.types[name]
+}
+
+// keepsValue reports whether the stored value of a variable is still in use when the unit starts.
+// needed is the result of neededOldVars.
+func (u *unit) keepsValue(name string, needed map[string]bool) bool {
+	return needed[name] || !u.newVars[name] && u.Env.Vars[name] != ""
+}
+
+// isRecaptured reports whether a stored function literal uses the old variable with this name.
+func (u *unit) isRecaptured(name string) bool {
+	for _, next := range u.Recaptured {
+		if slices.Contains(next.Vars, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// changesLiterals reports whether the unit replaces or removes stored function literals.
+func (u *unit) changesLiterals() bool {
+	for name := range u.changed {
+		if cell.IsLiteral(name) {
+			return true
+		}
+	}
+	return len(u.Recaptured) > 0
+}
+
+// recapturingVars returns the variables whose functions use variables that the unit declares again,
+// each with these. For variables that share memory, it has only the owner.
+func (l *Loaded) recapturingVars(u *unit) (map[string][]string, error) {
+	if len(u.Recaptured) == 0 {
+		return nil, nil
+	}
+	referrers := map[string][]string{}
+	for k, b := range l.items {
+		name, ok := strings.CutPrefix(k, item.VarPrefix)
+		if !ok || !item.HoldsFuncs(b) {
+			continue
+		}
+		v, err := item.ParseVar(k, b)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range v.Funcs {
+			if next, ok := u.Recaptured[f]; ok {
+				referrers[name] = append(referrers[name], next.Vars...)
+			}
+		}
+	}
+	return referrers, nil
+}
+
+// neededOldVars returns the names of the redeclared variables to which the cell, or a variable that
+// keeps its value, can still refer.
+func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
+	if len(u.Redeclared) == 0 {
+		return nil, nil
+	}
+	refersTo := map[string][]string{}
+	referrers, err := l.recapturingVars(u)
+	if err != nil {
+		return nil, err
+	}
+	var used []string
+	for _, r := range u.Redeclared {
+		if r.Used || r.Done != "" {
+			used = append(used, r.Name)
+		}
+		sharing, err := l.sharingVars(r.Name)
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range sharing {
+			refersTo[n] = append(refersTo[n], r.Name)
+		}
+	}
+	for referrer, captured := range referrers {
+		sharing, err := l.sharingVars(referrer)
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range sharing {
+			refersTo[n] = append(refersTo[n], captured...)
+		}
+	}
+	for n, old := range refersTo {
+		if u.keepsValue(n, nil) {
+			used = append(used, old...)
+		}
+	}
+	needed := map[string]bool{}
+	for i := 0; i < len(used); i++ { // the list grows
+		if n := used[i]; !needed[n] {
+			needed[n] = true
+			used = append(used, refersTo[n]...)
+		}
+	}
+	return needed, nil
+}
+
+// prepareOldVars makes loadVars decode the old variables and all that refers to them, even if the
+// engine holds these values, because there they refer to the places of the new variables. It returns
+// the result of neededOldVars.
+func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
+	needed, err := t.live.neededOldVars(u)
+	if err != nil || len(needed) == 0 {
+		return nil, err
+	}
+	t.moved = true
+	for _, r := range u.Redeclared {
+		t.inst.vars[r.Old.Name].clear()
+		if r.Done != "" {
+			t.inst.vars[r.Done].clear()
+		}
+	}
+	referrers, err := t.live.recapturingVars(u)
+	for name := range referrers {
+		if s := t.inst.vars[name]; s != nil {
+			s.item = nil
+		}
+	}
+	return needed, err
+}
+
+// keepUndeclared lets the old variables keep their names if the cell has ended before their
+// declarations. Functions that run after the cell find them only at the new places, so they get copies.
+func (t *tx) keepUndeclared(u *unit, functionsFollow bool) {
+	for _, r := range u.Redeclared {
+		if r.Done == "" || t.inst.vars[r.Done].v.Bool() {
+			continue
+		}
+		old := t.inst.vars[r.Old.Name].v
+		if functionsFollow {
+			t.inst.vars[r.Name].v.Set(old)
+			continue
+		}
+		if t.undeclared == nil {
+			t.undeclared = map[string]reflect.Value{}
+		}
+		t.undeclared[r.Name] = old
+	}
+}
+
+// addRecaptured stores the successors of function literals among the declarations that a value needs.
+func (t *tx) addRecaptured(decls []string) {
+	for _, name := range decls {
+		key := item.DeclPrefix + name
+		if d := t.env.Find(name); d != nil && cell.IsLiteral(name) && t.live.items[key] == nil {
+			t.put(key, item.Decl{Kind: byte(d.Kind), Source: d.Source}.Encode())
+		}
+	}
+}
+
+// recapturer decodes the functions whose literals use old variables as closures over these variables.
+type recapturer struct {
+	*vmEngine
+	unit *unit
+	inst *instance
+}
+
+// MakeFunc implements value.FuncEngine.
+func (r recapturer) MakeFunc(rt reflect.Type, name string, stored []reflect.Value) (unsafe.Pointer, error) {
+	literal, path, _ := strings.Cut(name, "#")
+	next, ok := r.unit.Recaptured[literal]
+	if !ok {
+		return r.vmEngine.MakeFunc(rt, name, stored)
+	}
+	name = next.Name + "#" + path
+	params, err := r.parts.CapturedParams(name, r.loadedObjects())
+	if err != nil {
+		return nil, err
+	}
+	captured := slices.Clone(stored)
+	for i, param := range params {
+		if !slices.Contains(next.Vars, param) {
+			continue
+		}
+		if i > len(captured) {
+			return nil, fmt.Errorf("the stored value has only %d captured variables", len(stored))
+		}
+		old := r.inst.vars[r.unit.old[param].Name].v.Addr()
+		pointer := reflect.New(old.Type()).Elem()
+		pointer.Set(old)
+		captured = slices.Insert(captured, i, pointer)
+	}
+	return r.vmEngine.MakeFunc(rt, name, captured)
+}

@@ -1,0 +1,468 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"go/types"
+	"maps"
+	"reflect"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/internal/base/sys/watchdog"
+	"farm/internal/engine/cell"
+	ns "farm/internal/namespace"
+)
+
+// goroutineGrace is the time that goroutines of a cell have to end after the cell has
+// returned. watchdog.Grace extends it for goroutines that run or are ready to run.
+const goroutineGrace = 100 * time.Millisecond
+
+// interpreterHost provides the compiled functions that interpreted code can call: package
+// farm, parts of the standard library, and the helpers that package cell inserts into
+// lowered code. Interpreted code calls them from any goroutine.
+type interpreterHost struct {
+	hostPackages
+	closeOutput func() // stops the output
+
+	mu        sync.Mutex
+	bodyEnded bool // the last statement of the cell was executed
+	bodyLeft  bool // the cell returned or panicked
+	exit      *int // the exit code, if the code called os.Exit or the like
+	blocked   int  // goroutines that called an exit function and now wait forever
+	running   int  // goroutines that the code started
+	// Channels of the current run: stopping closes when the stop begins, stopped when the
+	// interpreter has stopped.
+	stopping, stopped chan struct{}
+	idle              chan struct{}
+	panicked          []any  // panic values of goroutines
+	cancelRun         func() // cancels the run
+
+	refused *ns.NotAllowedError // the first operation of the run that yaegi would have got wrong
+
+	table     tagTable
+	variables func() []reflect.Value // returns the variables of the run
+	tracer    tracer                 // names the places of the run
+
+	declared        atomic.Pointer[types.Package] // the declarations of the namespace, or nil
+	waitingDeferred atomic.Int64                  // deferred calls of the run that wait for another one to return
+}
+
+func newInterpreterHost(opt LoadOptions) *interpreterHost {
+	h := &interpreterHost{closeOutput: func() {}, idle: make(chan struct{}, 1)}
+	h.table.tags, h.table.instances = map[string]*tag{}, map[string]string{}
+	h.hostPackages.init(opt, h.exitNow, func() int { return h.goroutinesLeft() + 1 })
+	return h
+}
+
+func (h *interpreterHost) allPackages() map[string]map[string]any {
+	all := h.packages()
+	all[cell.HostPath] = map[string]any{
+		"End":        h.endBody,
+		"EndProgram": h.endProgram,
+		"Leave":      h.leaveBody,
+		"Go":         h.goFunc,
+		"Select":     h.selectCase,
+		"Starts":     runeStarts,
+		"Runes":      func(s string) []rune { return []rune(s) },
+		"Inner":      func(err error) any { return err },
+		"Value":      unwrapValue,
+		"Links":      wrappedErrors,
+		"SameError":  sameError,
+		"Unwrap":     errors.Unwrap,
+		"ShiftCount": shiftCount,
+		"Bind":       bindMethod,
+		"CheckMake":  checkMake,
+		"Conversion": func(text string) error { return conversionError(text) },
+		"Missing": func(v any, to, method string) error {
+			return conversionError(fmt.Sprintf("%T is not %s: missing method %s", untagged(v), to, method))
+		},
+		"Recover": h.recovered,
+		"Err":     func(e error) error { return e },
+		"Print":   func(args ...any) { printBuiltin(h.stderr, "", args) },
+		"Println": func(args ...any) { printBuiltin(h.stderr, " ", args) },
+		"Words":   func(v any) interfaceWords { return interfaceWords{v} },
+		"Load":    func(p any) any { return reflect.ValueOf(p).Elem().Interface() },
+		"Store":   func(p, v any) { reflect.ValueOf(p).Elem().Set(reflect.ValueOf(v)) },
+		"Zero":    func(p any) { reflect.ValueOf(p).Elem().SetZero() },
+		"Clear":   func(v any) { reflect.ValueOf(v).Clear() },
+
+		"Equal":          h.equal,
+		"Operands":       h.operands,
+		"RefuseNil":      h.refuseNil,
+		"HoldNil":        holdNil,
+		"CheckDeferred":  h.checkDeferred,
+		"CheckRecovered": h.checkRecovered,
+		"ExpectDeferred": func() { h.waitingDeferred.Add(1) },
+		"RanDeferred":    func() { h.waitingDeferred.Add(-1) },
+		"Printed":        h.printed,
+		"Encoded":        h.encoded,
+		"Decoded":        h.decoded,
+		"Opened":         opened,
+		"OperandsFor":    h.operandsFor,
+		"OperandFor":     h.operandFor,
+		"Unspaced":       unspaced,
+		"SameBoxes":      h.sameBoxes,
+		"NilPanic":       func() error { return new(runtime.PanicNilError) },
+		"PanicNil":       func() { panic(errNilPointer) },
+	}
+	maps.Copy(all[cell.HostPath], h.tagFunctions())
+	maps.Copy(all[cell.HostPath], h.doubtFunctions())
+	return all
+}
+
+// runtimeError is a run-time error of interpreted code. Compiled Go code gets a
+// runtime.Error.
+type runtimeError string
+
+func (e runtimeError) Error() string { return "runtime error: " + string(e) }
+
+// RuntimeError implements runtime.Error.
+func (runtimeError) RuntimeError() {}
+
+const errNilPointer = runtimeError("invalid memory address or nil pointer dereference")
+
+const conversion = "interface conversion: "
+
+// conversionError is the run-time error of a failed type assertion.
+type conversionError string
+
+func (e conversionError) Error() string { return conversion + string(e) }
+
+// RuntimeError implements runtime.Error.
+func (conversionError) RuntimeError() {}
+
+// goPanicValue converts a panic value of the interpreter into the value that compiled Go
+// would panic with. The interpreter reports run-time errors as strings and as errors of
+// package reflect.
+func goPanicValue(v any) any {
+	switch x := v.(type) {
+	case string:
+		return runtimeErrorFor(x)
+	case reflect.Value: // a panic that passed through a deferred call
+		if x.IsValid() && x.CanInterface() {
+			return goPanicValue(x.Interface())
+		}
+	case *reflect.ValueError:
+		return errNilPointer
+	case runtime.Error:
+		if strings.Contains(x.Error(), "allocation size out of range") {
+			return runtimeError("makeslice: len out of range")
+		}
+	case error:
+		// The error text of a failed assertion begins with its position.
+		if _, text, ok := strings.Cut(x.Error(), ": "+conversion); ok && strings.HasSuffix(fmt.Sprintf("%T", v), "interp.cfgError") {
+			return conversionError(text)
+		}
+	}
+	return v
+}
+
+// runtimeErrorFor returns the run-time error that matches a panic text of package reflect,
+// or the text itself if none matches.
+func runtimeErrorFor(text string) any {
+	if !isPanicOfReflect(text) {
+		return text
+	}
+	for _, t := range []struct{ has, is string }{
+		{"slice index out of bounds", "slice bounds out of range"},
+		{"string slice index out of bounds", "slice bounds out of range"},
+		{"index out of range", "index out of range"},
+		{"MakeSlice: negative len", "makeslice: len out of range"},
+		{"MakeSlice: negative cap", "makeslice: cap out of range"},
+		{"MakeChan: negative buffer size", "makechan: size out of range"},
+		{"slice overflow", "growslice: len out of range"},
+		{"cannot convert slice with length", strings.TrimPrefix(text, "reflect: ")},
+		{"Call using zero Value argument", string(errNilPointer)},
+		{"returned zero Value", string(errNilPointer)},
+		{"Method on nil interface value", string(errNilPointer)},
+		{"call of nil function", string(errNilPointer)},
+		{"MakeSlice: len > cap", "makeslice: cap out of range"},
+	} {
+		if strings.Contains(text, t.has) {
+			return runtimeError(t.is)
+		}
+	}
+	return text
+}
+
+// unwrapError returns err without the wrapper that the interpreter adds.
+func unwrapError(err error) any {
+	if err == nil {
+		return nil
+	}
+	return unwrapValue(err)
+}
+
+// wrappedErrors returns the errors that a compiled error wraps.
+func wrappedErrors(err any) (out []any) {
+	switch x := err.(type) {
+	case interface{ Unwrap() error }:
+		out = append(out, x.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, e := range x.Unwrap() {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// sameError reports whether err, an error of the interpreter, equals target or has a method
+// Is that accepts it.
+func sameError(err any, target error) bool {
+	first, isLabelled := labelOf(err)
+	if second, ok := labelOf(target); isLabelled && ok {
+		return first.name == second.name && reflect.ValueOf(first.whole).Comparable() && first.whole == second.whole
+	}
+	err = unwrapValue(err)
+	if want := unwrapError(target); reflect.TypeOf(want).Comparable() && reflect.TypeOf(err).Comparable() && err == want {
+		return true
+	}
+	x, ok := err.(interface{ Is(error) bool })
+	return ok && x.Is(target)
+}
+
+// unwrapValue returns the value inside the wrapper that the interpreter adds for compiled
+// code.
+func unwrapValue(x any) any {
+	if l, ok := labelOf(x); ok {
+		return l.part
+	}
+	v := reflect.ValueOf(x)
+	if v.Kind() == reflect.Pointer {
+		v = v.Elem()
+	}
+	if v.Kind() == reflect.Struct {
+		if f := v.FieldByName("IValue"); f.IsValid() && f.CanInterface() {
+			return f.Interface()
+		}
+	}
+	return x
+}
+
+// beginRun prepares the host for a run. cancel stops the run after a panic in a goroutine,
+// because other goroutines may wait for that goroutine forever.
+func (h *interpreterHost) beginRun(t *ns.TaskInfo, s *submissions, cut func()) {
+	h.hostPackages.beginRun(t, s)
+	h.stopping, h.stopped = make(chan struct{}), make(chan struct{})
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.bodyEnded, h.bodyLeft, h.exit, h.blocked = false, false, nil, 0
+	h.running, h.panicked, h.cancelRun, h.refused = 0, nil, cut, nil
+	h.waitingDeferred.Store(0)
+	h.table.beginRun()
+}
+
+func (h *interpreterHost) endBody() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.bodyEnded = true
+}
+
+// endProgram ends a program (package main). Its goroutines end with main, as in Go.
+func (h *interpreterHost) endProgram() {
+	h.mu.Lock()
+	h.bodyEnded = true
+	more := h.running > 0 && len(h.panicked) == 0
+	h.mu.Unlock()
+	if more {
+		h.exitNow(0)
+	}
+}
+
+// stopWith ends the operations on channels that block in selectCase when run ends. Call returned after the
+// interpreter has returned.
+func (h *interpreterHost) stopWith(run context.Context) (returned func()) {
+	stopping, stopped := h.stopping, h.stopped
+	stop := sync.OnceFunc(func() { close(stopping) })
+	forget := context.AfterFunc(run, stop)
+	return func() {
+		forget()
+		// A context closes its channel before it calls its functions, so forget can prevent a call that is due.
+		if run.Err() != nil {
+			stop()
+			close(stopped)
+		}
+	}
+}
+
+// selectCase executes a select statement. Each case has three operands: a channel, a
+// pointer to the value, and true for a send or a pointer to the second value for a receive.
+// selectCase returns the index of the selected case, or -1 for the default case. If the run
+// is stopped, it waits until the interpreter has stopped and returns -1.
+func (h *interpreterHost) selectCase(blocks bool, operands ...any) int {
+	const each = 3
+	cases := make([]reflect.SelectCase, 0, len(operands)/each+1)
+	for i := 0; i < len(operands); i += each {
+		c := reflect.SelectCase{Dir: reflect.SelectRecv}
+		if ch := reflect.ValueOf(operands[i]); ch.IsValid() {
+			c.Chan = ch
+		}
+		if operands[i+2] == true {
+			c.Dir = reflect.SelectSend
+			if c.Chan.IsValid() {
+				c.Send = reflect.ValueOf(operands[i+1]).Elem()
+			}
+		}
+		cases = append(cases, c)
+	}
+	if blocks {
+		cases = append(cases, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(h.stopping)})
+	} else {
+		cases = append(cases, reflect.SelectCase{Dir: reflect.SelectDefault})
+	}
+	i, v, ok := reflect.Select(cases)
+	if i == len(cases)-1 {
+		if blocks {
+			<-h.stopped
+		}
+		return -1
+	}
+	if cases[i].Dir == reflect.SelectRecv {
+		reflect.ValueOf(operands[i*each+1]).Elem().Set(v)
+		reflect.ValueOf(operands[i*each+2]).Elem().SetBool(ok)
+	}
+	return i
+}
+
+// leaveBody is called when the cell returns or panics.
+func (h *interpreterHost) leaveBody() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.bodyLeft = true
+	h.wake()
+}
+
+// exitNow ends the run and never returns. Its goroutine blocks forever and runs no deferred
+// functions, so the engine instance must not be used again.
+func (h *interpreterHost) exitNow(code int) {
+	h.mu.Lock()
+	if h.exit == nil {
+		h.exit = &code
+		h.closeOutput()
+		h.cancelRun()
+	}
+	h.blocked++
+	h.wake()
+	h.mu.Unlock()
+	select {}
+}
+
+// goFunc starts a goroutine and counts it. Because goFunc is compiled code, the count is
+// correct even if the interpreter fails.
+func (h *interpreterHost) goFunc(f func()) {
+	h.mu.Lock()
+	h.running++
+	h.mu.Unlock()
+	go func() {
+		defer h.goroutineEnded()
+		f()
+	}()
+}
+
+// goroutineEnded must be deferred in each goroutine.
+func (h *interpreterHost) goroutineEnded() {
+	r := recover()
+	h.recordUncaught(r)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if r != nil {
+		h.panicked = append(h.panicked, r)
+		h.cancelRun()
+	}
+	h.running--
+	h.wake()
+}
+
+// wake wakes the function that waits for goroutines. The caller must hold mu.
+func (h *interpreterHost) wake() {
+	select {
+	case h.idle <- struct{}{}:
+	default:
+	}
+}
+
+// goroutinePanic returns the error of the first panic in a goroutine, or nil.
+func (h *interpreterHost) goroutinePanic() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.panicked) == 0 {
+		return nil
+	}
+	return &ns.PanicError{Value: panicText(h.panicked[0]), Stack: []string{"in a goroutine of the cell"}}
+}
+
+// goroutinesLeft returns the number of goroutines of the run that have not ended.
+func (h *interpreterHost) goroutinesLeft() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.running
+}
+
+// exitCode returns the exit code if the code called an exit function.
+func (h *interpreterHost) exitCode() (code int, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.exit == nil {
+		return 0, false
+	}
+	return *h.exit, true
+}
+
+// checkFinished returns an error if a run that returned did not succeed: a goroutine
+// panicked or is still running, or the cell did not reach its end.
+func (h *interpreterHost) checkFinished() error {
+	h.mu.Lock()
+	ended := h.bodyEnded
+	h.mu.Unlock()
+	if err := h.goroutinePanic(); err != nil {
+		return err
+	}
+	if !ended {
+		return &ns.ExitError{}
+	}
+	return h.waitGoroutines(func() int { return h.running })
+}
+
+// waitExit waits until all code has stopped after exitNow.
+func (h *interpreterHost) waitExit() error {
+	return h.waitGoroutines(func() int {
+		n := h.running - h.blocked
+		if !h.bodyLeft {
+			n++
+		}
+		return n
+	})
+}
+
+// waitGoroutines waits until count returns 0, at most for goroutineGrace. A panic in a
+// goroutine ends the wait at once.
+func (h *interpreterHost) waitGoroutines(count func() int) error {
+	var over chan struct{}
+	for late := false; ; {
+		h.mu.Lock()
+		n := count()
+		h.mu.Unlock()
+		if err := h.goroutinePanic(); err != nil {
+			return err
+		}
+		switch {
+		case n == 0:
+			return nil
+		case late:
+			return &ns.GoroutineError{Count: n}
+		case over == nil:
+			over = make(chan struct{})
+			defer watchdog.Grace(goroutineGrace, func() { close(over) })()
+		}
+		select {
+		case <-h.idle:
+		case <-over:
+			late = true
+		}
+	}
+}

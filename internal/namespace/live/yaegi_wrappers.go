@@ -1,0 +1,104 @@
+package live
+
+import (
+	"fmt"
+	"go/types"
+	"reflect"
+	"runtime"
+	"strings"
+
+	"farm/internal/value"
+)
+
+// Yaegi puts a value of the namespace's types into a wrapper when it becomes an error or another standard interface.
+// The first field of a wrapper has the value, and each other field has a method.
+
+// isNil reports whether v is a nil pointer, slice or map.
+func isNil(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map:
+		return v.IsNil()
+	}
+	return false
+}
+
+// holdNil replaces the value in a wrapper by the nil value of its type. The argument points to the interface.
+func holdNil(iface any) {
+	slot := reflect.ValueOf(iface).Elem()
+	if !value.IsWrapper(slot.Elem().Type()) { // the methods are those of an embedded type of the standard library
+		slot.Set(reflect.Zero(slot.Elem().Type()))
+		return
+	}
+	w := reflect.New(slot.Elem().Type()).Elem()
+	w.Set(slot.Elem())
+	null := reflect.Zero(w.Field(0).Elem().Type())
+	w.Field(0).Set(null)
+	for _, name := range []string{"WError", "WString"} {
+		if f := w.FieldByName(name); f.IsValid() && null.Kind() == reflect.Pointer {
+			if text, ok := f.Interface().(func() string); ok {
+				f.Set(reflect.ValueOf(textOfNil(text)))
+			}
+		}
+	}
+	slot.Set(w)
+}
+
+// textOfNil adapts the method Error or String of a nil pointer. Package fmt prints <nil> if such a method panics, but
+// it cannot see the pointer in a wrapper.
+func textOfNil(method func() string) func() string {
+	return func() (text string) {
+		const callerOfWrapper = 2
+		pc, _, _, _ := runtime.Caller(callerOfWrapper)
+		if strings.HasPrefix(runtime.FuncForPC(pc).Name(), "fmt.") {
+			defer func() {
+				if recover() != nil {
+					text = "<nil>"
+				}
+			}()
+		}
+		return method()
+	}
+}
+
+// wrapperLabel replaces the value in a wrapper.
+type wrapperLabel struct {
+	name  string // of the value's type, as %T prints it
+	whole any
+	part  any // what yaegi has put there; for a struct, that is its last field
+}
+
+// label puts a label into the wrapper of the value whole. The first argument points to the interface.
+func label(iface, whole any, name string) {
+	slot := reflect.ValueOf(iface).Elem()
+	if isWrapped(slot.Interface()) {
+		slot.Set(withFirstField(slot.Elem(), wrapperLabel{name: name, whole: whole, part: unwrapValue(slot.Interface())}))
+	}
+}
+
+// withFirstField returns a copy of a wrapper that holds v.
+func withFirstField(wrapper reflect.Value, v any) reflect.Value {
+	w := reflect.New(wrapper.Type()).Elem()
+	w.Set(wrapper)
+	w.Field(0).Set(reflect.ValueOf(&v).Elem())
+	return w
+}
+
+// labelOf returns the label of a wrapper. It reports false for other values.
+func labelOf(v any) (l wrapperLabel, ok bool) {
+	if isWrapped(v) {
+		l, ok = reflect.ValueOf(v).Field(0).Interface().(wrapperLabel)
+	}
+	return l, ok
+}
+
+// unspaced returns the text of a wrapped string, because fmt.Print adds no spaces around strings.
+func unspaced(v any) any {
+	if l, ok := labelOf(v); ok && reflect.ValueOf(l.whole).Kind() == reflect.String {
+		return fmt.Sprint(v)
+	}
+	return v
+}
+
+func hasMethod(t types.Type, name string) bool {
+	return t != nil && types.NewMethodSet(t).Lookup(nil, name) != nil
+}

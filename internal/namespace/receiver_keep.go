@@ -1,0 +1,177 @@
+package namespace
+
+import (
+	"fmt"
+	"go/ast"
+	"go/types"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"farm/internal/engine/cell"
+	"farm/internal/value/schema"
+)
+
+// A program declares its interfaces as any, and Series[float32] as a plain type Series_float32, because a namespace
+// lacks the code of their methods. But a cell may have declared these types with methods of its own. Bind then
+// keeps the cell's declarations, if the compiler confirms that the values of the program fit them.
+
+// maxKeepable is the number of types that Bind tries to keep. Each one can cost a compilation.
+const maxKeepable = 32
+
+// keepable is a type of a program that a cell has declared as an interface or as a generic type.
+type keepable struct {
+	decl     schema.Decl
+	holds    []string // of an interface, as in schema.Interface
+	instance string   // of a generic type, as a cell spells it
+}
+
+// findKeepable returns the types of a program that may fit the declarations of a namespace.
+func findKeepable(s *typeScope, r schema.Receiver) (list []keepable) {
+	for _, d := range r.Types {
+		if i := slices.IndexFunc(r.Interfaces, func(x schema.Interface) bool { return x.Name == d.Name }); i >= 0 {
+			// The interface can also hold a type of a library, which has only the methods that the program demands.
+			methods, known := s.methodsOf(d.Name, map[string]bool{})
+			isFurther := func(method string) bool { return !slices.Contains(r.Interfaces[i].Methods, method) }
+			if known && len(methods) > 0 && !slices.ContainsFunc(methods, isFurther) {
+				list = append(list, keepable{decl: d, holds: r.Interfaces[i].Holds})
+			}
+		}
+		if instance := s.instanceFor(r, d.Name); instance != "" && s.engine == EngineVM {
+			list = append(list, keepable{decl: d, instance: instance})
+		}
+	}
+	return list[:min(len(list), maxKeepable)]
+}
+
+// methodsOfCommonInterfaces has the interfaces of libraries that methodsOf knows.
+var methodsOfCommonInterfaces = map[string]string{"error": "Error", "fmt.Stringer": "String"}
+
+// methodsOf returns the names of the methods of an interface. known is false for other types, and if the syntax does not show the methods.
+func (s *typeScope) methodsOf(name string, seen map[string]bool) (methods []string, known bool) {
+	if method := methodsOfCommonInterfaces[name]; method != "" {
+		return []string{method}, true
+	}
+	if seen[name] {
+		return nil, true
+	}
+	seen[name] = true
+	spec := s.typeSpec(name)
+	if spec == nil || spec.Assign.IsValid() || spec.TypeParams != nil {
+		return nil, false
+	}
+	x, isInterface := spec.Type.(*ast.InterfaceType)
+	if !isInterface {
+		return nil, false
+	}
+	for _, f := range x.Methods.List {
+		if f.Names != nil {
+			methods = append(methods, f.Names[0].Name)
+			continue
+		}
+		embedded, known := s.methodsOf(types.ExprString(f.Type), seen)
+		if !known {
+			return nil, false
+		}
+		methods = append(methods, embedded...)
+	}
+	return methods, true
+}
+
+// typeSpec returns the declaration of a type, or nil.
+func (s *typeScope) typeSpec(name string) *ast.TypeSpec {
+	d := s.find(name)
+	if d == nil || d.Kind != cell.KindType {
+		return nil
+	}
+	spec, _ := parseTypeSpec(d.Source, name) // nil after an error, which the compiler reports
+	return spec
+}
+
+// instanceFor returns the spelling of a program's type in a cell, if it is an instance of a generic type of the
+// namespace. It returns "" if an earlier call has replaced the instance, because stored values then have the new name.
+func (s *typeScope) instanceFor(r schema.Receiver, name string) string {
+	i := slices.IndexFunc(r.Instances, func(x schema.Instance) bool { return x.Name == name })
+	if i < 0 || s.find(name) != nil {
+		return ""
+	}
+	generic, _, _ := strings.Cut(r.Instances[i].Stored, "[")
+	if spec := s.typeSpec(generic); spec == nil || spec.TypeParams == nil || spec.Assign.IsValid() {
+		return ""
+	}
+	return ownQualifier().ReplaceAllString(r.Instances[i].Stored, "$1")
+}
+
+// ownQualifier matches the package before a type argument that the namespace declares.
+var ownQualifier = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`([][,*])main\.`)
+})
+
+// keep records the declarations that stay, and describes the interfaces and generic types that do not.
+func (b *binder) keep(r schema.Receiver, kept []keepable) {
+	b.kept, b.spelled = map[string]bool{}, map[string]string{}
+	for _, k := range kept {
+		b.kept[k.decl.Name] = true
+		if k.instance != "" {
+			b.spelled[k.decl.Name] = k.instance
+			b.Instances = append(b.Instances, k.decl.Name)
+		}
+	}
+	for _, d := range r.Types {
+		if sentence := b.describeReplacement(r, d); sentence != "" && !b.kept[d.Name] {
+			b.Replaced = append(b.Replaced, sentence)
+		}
+	}
+}
+
+// describeReplacement returns the sentence for a type of the program that would take methods away from cells, or "".
+func (b *binder) describeReplacement(r schema.Receiver, d schema.Decl) string {
+	if instance := b.scope.instanceFor(r, d.Name); instance != "" {
+		const text = "the fields of %s get the type %s, which has no methods, because the namespace's %s cannot hold the values of the program; " +
+			"cells can declare methods for %[2]s"
+		return fmt.Sprintf(text, r.Name, d.Name, instance)
+	}
+	spec := b.scope.typeSpec(d.Name)
+	if spec == nil || d.Type != "any" {
+		return ""
+	}
+	if x, isInterface := spec.Type.(*ast.InterfaceType); !isInterface || len(x.Methods.List) == 0 {
+		return ""
+	}
+	const text = "%s turns the interface %s into any, because its values may lack the methods that the namespace demands; " +
+		"cells can still call a method after a type assertion, such as x.(interface{ … })"
+	return fmt.Sprintf(text, r.Name, d.Name)
+}
+
+// identifier matches a name in a type.
+var identifier = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`[\pL_][\pL\pN_]*`)
+})
+
+// respell gives the kept instances in some source their spelling in a cell.
+func (b *binder) respell(source string) string {
+	if len(b.spelled) == 0 {
+		return source
+	}
+	return identifier().ReplaceAllStringFunc(source, func(name string) string {
+		if instance := b.spelled[name]; instance != "" {
+			return instance
+		}
+		return name
+	})
+}
+
+// addChecks adds statements that compile only if the values of the program fit a kept declaration.
+func (b *binder) addChecks(k keepable) error {
+	const assignment = "_ = func(v %s) %s { return v }"
+	for _, held := range k.holds {
+		b.cell = append(b.cell, fmt.Sprintf(assignment, b.respell(held), k.decl.Name))
+	}
+	if k.instance == "" {
+		return nil
+	}
+	underlying, _, err := b.parse(k.decl)
+	b.cell = append(b.cell, fmt.Sprintf(assignment, k.instance, underlying))
+	return err
+}

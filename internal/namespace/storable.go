@@ -1,0 +1,27 @@
+package namespace
+
+import (
+	"strings"
+
+	"farm/internal/engine/cell"
+	"farm/internal/value"
+)
+
+// CheckStorable returns *UnserializableError if a cell would certainly leave a value in a variable
+// that a namespace cannot keep. It finds only values that are evident from the source. The others
+// are found when the cell has run.
+func CheckStorable(u *cell.Unit) error {
+	for _, l := range u.FinalValues {
+		if l.Locked {
+			return &UnserializableError{Variable: l.Name, Path: l.Path, Reason: "a locked mutex", Remedy: value.RemedyUnlock, Pos: l.Pos}
+		}
+		reason := value.UnstorableReason(l.Type)
+		if strings.HasPrefix(l.From, "context.With") && l.From != "context.WithValue" && l.From != "context.WithoutCancel" {
+			reason = "part of a context that can be cancelled"
+		}
+		if reason != "" {
+			return &UnserializableError{Variable: l.Name, Path: l.Path, Reason: reason, Pos: l.Pos}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,29 @@
+package namespace
+
+import (
+	"strings"
+
+	"farm/internal/namespace/internal/item"
+	"farm/internal/work/nsimport"
+)
+
+// NeedsStores reports whether a cell, or a message to the namespace, could end with ErrWait or a *MissingImportsError,
+// or with forCheckpoints could save a checkpoint. It reads only tokens, and skips damaged items, for which each run fails.
+func NeedsStores(items Items, src string, forCheckpoints bool) bool {
+	imports := map[string]string{}
+	for key, b := range items {
+		if alias, isImport := strings.CutPrefix(key, item.ImportPrefix); isImport {
+			imports[alias], _ = item.ParseImport(key, b)
+		}
+	}
+	return nsimport.NeedsStores(src, imports, func(yield func(string) bool) {
+		for key, b := range items {
+			if !strings.HasPrefix(key, item.DeclPrefix) {
+				continue
+			}
+			if d, err := item.ParseDecl(key, b); err == nil && !yield(d.Source) {
+				return
+			}
+		}
+	}, forCheckpoints)
+}

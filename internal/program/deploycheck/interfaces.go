@@ -1,0 +1,115 @@
+package deploycheck
+
+import (
+	"go/token"
+	"slices"
+	"strings"
+
+	"farm/internal/value/schema"
+)
+
+// compareHeld compares the types that an interface can hold. A stored value finds its type by name.
+func (c *comparison) compareHeld(s step) {
+	successors := c.heldByID(s.now)
+	var unlinked []string
+	for _, held := range c.Types[s.old].Holds {
+		old := c.Types[c.Held(held)]
+		path := s.path + ".(" + c.Types[held].Text + ")"
+		now, exists := successors[old.ID]
+		needsPointer := exists && c.Held(held) == held && c.Held(now) != now
+		switch {
+		case isOneofWrapper(old) && c.Types[s.old].Std:
+		case !exists && c.Types[s.old].Std && c.mayBeUnlinked(old):
+			unlinked = append(unlinked, old.Text)
+		case (!exists || needsPointer) && c.isSpare(s, old):
+			c.spareChanged = append(c.spareChanged, old.Text)
+		case !exists:
+			c.refuse(path, "the interface can hold this type, which is gone, has another name in the namespace, or lacks a method: "+
+				"keep the type with its name and its methods, and an import of its package. "+
+				"An instance of a generic type, or a type that two packages of one name declare, also needs a line such as var _ = Changed[int]{}")
+		case needsPointer:
+			c.refuse(path, "only a pointer to this type implements the interface: keep the value receivers of its methods")
+		case c.isSpare(s, old):
+			c.spare = append(c.spare, step{pair: pair{c.Held(held), c.Held(now), s.inKey}, path: path})
+		default:
+			// Objects keep their values after the code has ceased to create them.
+			if t := &c.Types[c.Held(now)]; old.Use == schema.Used || t.Use == schema.Spare {
+				t.Use = old.Use
+			}
+			c.enqueue(path, c.Held(held), c.Held(now), s.inKey)
+		}
+	}
+	if len(unlinked) > 0 {
+		c.warn(s.path, "an older farm has built this version, without the types that it does not use. "+
+			"Calls fail in an object that has got one of them since: %.500s", strings.Join(unlinked, ", "))
+	}
+}
+
+// mayBeUnlinked reports whether the new program can lack a type although its source is the same.
+func (c *comparison) mayBeUnlinked(t schema.Type) bool {
+	isAlwaysLinked := t.Kind == schema.KindStruct && strings.HasPrefix(t.Text, c.linkedPackage)
+	return c.linkedPackage != "" && !isAlwaysLinked
+}
+
+// isSpare reports whether the present version probably links a type of the step's interface only
+// as a precaution.
+//
+// Releases 0.7 and 0.8 have not recorded that. The type then counts as used if it implements an
+// interface of the user, if it is an exported struct beside the receiver, or if the new version
+// uses it under any name. A wrong answer only turns a refusal into a warning, or the reverse: the
+// decoder still refuses each value that does not fit.
+func (c *comparison) isSpare(s step, old schema.Type) bool {
+	if old.Use != "" {
+		return old.Use == schema.Spare
+	}
+	name, isBesideReceiver := strings.CutPrefix(old.Text, c.oldPackage)
+	switch {
+	case !c.Types[s.old].Std, !isBesideReceiver && !c.linkedAll:
+		return false
+	case isBesideReceiver && old.Kind == schema.KindStruct && token.IsExported(name):
+		return false
+	}
+	return !c.usesLikeOf(s, old)
+}
+
+// usesLikeOf reports whether the new version may use an old type, or a new one with its fields.
+func (c *comparison) usesLikeOf(s step, old schema.Type) bool {
+	before := c.heldByID(s.old)
+	for id, held := range c.heldByID(s.now) {
+		now := c.Types[c.Held(held)]
+		hasFields := slices.EqualFunc(old.Fields, now.Fields, func(f, g schema.Field) bool { return f.Name == g.Name })
+		mayBeRenamed := before[id] == 0 && old.Kind == now.Kind && hasFields
+		if now.Use != schema.Spare && (id == old.ID || mayBeRenamed) {
+			return true
+		}
+	}
+	return false
+}
+
+// heldByID returns the elements of an interface's Holds by the IDs of their named types.
+func (c *comparison) heldByID(container schema.Ref) map[string]schema.Ref {
+	byID := map[string]schema.Ref{}
+	for _, held := range c.Types[container].Holds {
+		byID[c.Types[c.Held(held)].ID] = held
+	}
+	return byID
+}
+
+// compareSpare compares the spare types, and gives one warning instead of their refusals. It runs
+// last, so that a part which a used type also has is refused.
+func (c *comparison) compareSpare(receiver string) {
+	refusals, withConstants := c.refusals, c.withConstants
+	for ; len(c.spare) > 0; c.spare = c.spare[1:] {
+		c.refusals = nil
+		c.run(c.spare[0])
+		if len(c.refusals) > 0 {
+			c.spareChanged = append(c.spareChanged, c.Types[c.spare[0].old].Text)
+		}
+	}
+	c.refusals, c.withConstants = refusals, withConstants
+	if len(c.spareChanged) > 0 {
+		slices.Sort(c.spareChanged)
+		c.warn(receiver, "these types are gone or have changed, but the program does not seem to store them: %.500s. "+
+			"If an object does hold one in an interface, its calls fail until you roll back", strings.Join(slices.Compact(c.spareChanged), ", "))
+	}
+}

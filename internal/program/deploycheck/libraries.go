@@ -1,0 +1,124 @@
+package deploycheck
+
+import (
+	"fmt"
+	"go/token"
+	"slices"
+
+	"farm/internal/value/schema"
+)
+
+// farm copies the private fields of any library. Their meaning can depend on the process, as with a pointer to a
+// package-level variable, and on the library's version. No check can see that, so the user must wrap such a type, or accept the doubt.
+
+// proved has the modules whose types keep their behaviour in TestTypesOfLibraries of package chaos/methods.
+var proved = []string{
+	"github.com/DataDog/sketches-go",
+	"github.com/Masterminds/semver/v3",
+	"github.com/RoaringBitmap/roaring/v2",
+	"github.com/axiomhq/hyperloglog",
+	"github.com/bits-and-blooms/bitset",
+	"github.com/bits-and-blooms/bloom/v3",
+	"github.com/deckarep/golang-set/v2",
+	"github.com/elliotchance/orderedmap/v2",
+	"github.com/emirpasic/gods",
+	"github.com/kamstrup/intmap", // in hyperloglog
+	"github.com/quagmt/udecimal",
+	"github.com/shopspring/decimal",
+	"golang.org/x/text",
+	"gonum.org/v1/gonum",
+	"google.golang.org/protobuf",
+}
+
+// remedyUpgrade keeps the data of a library whose fields change.
+const remedyUpgrade = "keep the old version of the module, add a field with plain data or with a wrapper that has MarshalBinary and the tag `farm:\"binary\"`, " +
+	"and call a method that moves the value in every object. Then replace the old field by struct{} with the tag `farm:\"-\"`, and upgrade"
+
+// libraryUse is the outermost type of a library on a path. The zero value stands for the user's own types.
+type libraryUse struct{ path, module string }
+
+// privateFields returns the sorted names of a struct's unexported fields with data. Messages have rules of their own.
+func privateFields(d *schema.Description, t schema.Type) (names []string) {
+	for _, f := range t.Fields {
+		if !token.IsExported(f.Name) && d.Types[f.Type].Kind != schema.KindLock && !t.Message {
+			names = append(names, f.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// hasPrivatePointer reports whether an unexported field of a struct can lead to memory outside the value.
+func hasPrivatePointer(d *schema.Description, t schema.Type) bool {
+	return slices.ContainsFunc(privateFields(d, t), func(name string) bool {
+		inner := d.Types[fieldNamed(t, name).Type]
+		for range d.Types { // a slice can contain itself
+			if inner.Kind == schema.KindPointer || inner.Kind == schema.KindInterface {
+				return true
+			}
+			if inner.Elem == 0 {
+				break
+			}
+			inner = d.Types[inner.Elem]
+		}
+		return false
+	})
+}
+
+// libraryHazards returns a hazard for each unproved module whose private pointers the objects store.
+func libraryHazards(d *schema.Description) (list []hazard) {
+	const text = "%s: farm copies the private pointers of the module %s, and cannot tell whether they mean the same in another process: %s"
+	known := slices.Clone(proved)
+	for t, path := range storedTypes(d) {
+		if t.Module != "" && !slices.Contains(known, t.Module) && hasPrivatePointer(d, t) {
+			known = append(known, t.Module)
+			list = append(list, hazard{causes: []string{"module " + t.Module}, refusal: fmt.Sprintf(text, path, t.Module, remedyWrap)})
+		}
+	}
+	return list
+}
+
+func usesModule(uses []libraryUse, module string) bool {
+	return slices.ContainsFunc(uses, func(u libraryUse) bool { return u.module == module })
+}
+
+// libraryAt returns the library that decides the types of a step. If a library's type has kept its name and its type
+// arguments, only an upgrade can have changed it.
+func (c *comparison) libraryAt(s step) libraryUse {
+	old, now := c.Types[s.old], c.Types[s.now]
+	hasSameName := now.ID != "" && old.Text == now.Text
+	switch {
+	case c.forArguments, old.Message, now.Message, hasSameName && now.Module == "":
+		return libraryUse{}
+	case now.Kind == schema.KindInterface && hasSameName && old.Version == now.Version: // it can hold the user's types
+		return libraryUse{}
+	case hasSameName && s.library.module == "":
+		return libraryUse{s.path, now.Module}
+	case hasSameName:
+		return libraryUse{s.library.path, now.Module}
+	}
+	return s.library
+}
+
+// compareWithLibraries is compare with other advice for the types of libraries, which the user cannot edit.
+func (c *comparison) compareWithLibraries(s step) {
+	refused, queued := len(c.refusals), len(c.queue)
+	c.compare(s)
+	use := c.libraryAt(s)
+	if use.module == "" {
+		return
+	}
+	for i := queued; i < len(c.queue); i++ {
+		c.queue[i].library = use
+	}
+	changed := !slices.Equal(privateFields(c.Description, c.Types[s.old]), privateFields(c.Description, c.Types[s.now]))
+	switch {
+	case len(c.refusals) > refused:
+		c.refusals = c.refusals[:refused]
+		c.refuse(use.path, "this version of the module %s cannot hold the stored fields of its types: %s", use.module, remedyUpgrade)
+	case changed && !usesModule(c.upgraded, use.module):
+		c.upgraded = append(c.upgraded, use)
+		c.refuse(use.path, "this version of the module %s has new private fields in %s. They are zero in stored values, which the module may not expect: %s",
+			use.module, c.Types[s.now].Text, remedyUpgrade)
+	}
+}

@@ -1,0 +1,54 @@
+package deploycheck
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/value/schema"
+)
+
+// This file decides which structs a pattern serves.
+
+// narrowTo returns the description for a pattern that serves one struct. It shares the types of d.
+func narrowTo(d *schema.Description, name string) (*schema.Description, error) {
+	s := structNamed(d.Structs, name)
+	if s == nil {
+		return nil, fmt.Errorf("%s has no struct %.100q with exported methods; it has %s", d.Package, name, strings.Join(namesOf(d.Structs), ", "))
+	}
+	only := *d
+	only.Structs = []schema.Struct{*s}
+	only.Structs[0].Nested = false
+	return &only, CheckReceivers(&only)
+}
+
+// CompareAs is Compare for a next version that serves only the struct with a name, unless that is empty. If the present version serves further
+// structs beside that one, they leave the check. undoes marks a rollback to code that is older than the present code.
+func CompareAs(name string, present, next *schema.Description, undoes bool) Verdict {
+	if name == "" || present == nil {
+		return compare(present, next, undoes)
+	}
+	only, err := narrowTo(present, name)
+	if err != nil { // any present struct may be the one that was renamed
+		return compare(present, next, undoes)
+	}
+	v := compare(only, next, undoes)
+	others := slices.DeleteFunc(namesOf(withState(present)), func(other string) bool { return other == name })
+	if len(others) > 0 {
+		const text = "the pattern serves only %s from now on, so no call reaches objects of %s in its namespaces"
+		v.Warnings = append(v.Warnings, fmt.Sprintf(text, name, strings.Join(others, ", ")))
+	}
+	return v
+}
+
+func namesOf(structs []schema.Struct) (names []string) {
+	for _, s := range structs {
+		names = append(names, s.Name)
+	}
+	return names
+}
+
+// withState returns the structs that are likely to keep their fields in namespaces.
+func withState(d *schema.Description) []schema.Struct {
+	return slices.DeleteFunc(slices.Clone(d.Structs), func(s schema.Struct) bool { return s.Nested || len(d.Types[s.Fields].Fields) == 0 })
+}

@@ -1,0 +1,162 @@
+package deploycheck
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"farm/internal/value/schema"
+)
+
+// Limits of a description.
+const (
+	maxJSON = 32 << 20 // bytes
+	// maxPromoted limits the fields of a struct together with its embedded structs, as the decoder does.
+	maxPromoted = 1 << 14
+)
+
+var errDamaged = errors.New("the description of the program is damaged")
+
+// Parse reads the JSON of a description. Compare can trust the result.
+func Parse(text []byte) (*schema.Description, error) {
+	var head struct{ Format int }
+	if err := json.Unmarshal(text, &head); err != nil || head.Format < 1 {
+		return nil, errDamaged
+	}
+	if head.Format > schema.Format {
+		return nil, fmt.Errorf("a later version of farm has described the program in format %d: upgrade this client", head.Format)
+	}
+	var d schema.Description
+	if err := json.Unmarshal(text, &d); err != nil {
+		return nil, errDamaged
+	}
+	if len(d.Types) == 0 {
+		d.Types = []schema.Type{{}}
+	}
+	if !isSound(&d) {
+		return nil, errDamaged
+	}
+	return &d, nil
+}
+
+// isSound reports whether each reference has its type, and whether no struct embeds itself.
+func isSound(d *schema.Description) bool {
+	refs := structRefs(d.Structs)
+	for i := range d.Types {
+		refs = append(refs, typeRefs(&d.Types[i])...)
+	}
+	if slices.ContainsFunc(refs, func(r *schema.Ref) bool { return *r < 0 || int(*r) >= len(d.Types) }) {
+		return false
+	}
+	return !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return remainingAfter(d, t, maxPromoted) < 0 })
+}
+
+// remainingAfter subtracts the fields of a type and of its embedded structs from a number. It stops below zero.
+func remainingAfter(d *schema.Description, t schema.Type, remaining int) int {
+	for _, f := range t.Fields {
+		remaining--
+		if remaining >= 0 && (f.Embedded || f.Open) {
+			remaining = remainingAfter(d, d.Types[f.Type], remaining)
+		}
+	}
+	return remaining
+}
+
+// Encode returns the form in which a deployment keeps a description: its JSON, compressed with gzip.
+func Encode(d *schema.Description) ([]byte, error) {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	err := errors.Join(json.NewEncoder(w).Encode(d), w.Close())
+	return b.Bytes(), err
+}
+
+// Decode is the reverse of Encode.
+func Decode(stored []byte) (*schema.Description, error) {
+	r, err := gzip.NewReader(bytes.NewReader(stored))
+	if err != nil {
+		return nil, errDamaged
+	}
+	text, err := io.ReadAll(io.LimitReader(r, maxJSON))
+	if err != nil {
+		return nil, errDamaged
+	}
+	return Parse(text)
+}
+
+// typeRefs returns the references of a type. It gives the type its own lists, so the caller can change them.
+func typeRefs(t *schema.Type) []*schema.Ref {
+	t.Fields, t.Holds, t.Former = slices.Clone(t.Fields), slices.Clone(t.Holds), slices.Clone(t.Former)
+	refs := []*schema.Ref{&t.Key, &t.Elem}
+	for i := range t.Fields {
+		refs = append(refs, &t.Fields[i].Type)
+	}
+	return slices.Concat(refs, addresses(t.Holds), addresses(t.Former))
+}
+
+// structRefs is typeRefs for structs with methods.
+func structRefs(list []schema.Struct) (refs []*schema.Ref) {
+	for i := range list {
+		s := &list[i]
+		s.Methods, refs = slices.Clone(s.Methods), append(refs, &s.Fields)
+		for j := range s.Methods {
+			s.Methods[j].Params = slices.Clone(s.Methods[j].Params)
+			refs = append(refs, addresses(s.Methods[j].Params)...)
+			s.Methods[j].Results = slices.Clone(s.Methods[j].Results)
+			refs = append(refs, addresses(s.Methods[j].Results)...)
+		}
+	}
+	return refs
+}
+
+func addresses(list []schema.Ref) (refs []*schema.Ref) {
+	for i := range list {
+		refs = append(refs, &list[i])
+	}
+	return refs
+}
+
+// copyTypes adds the types that some structs use to another description, and returns the structs with these copies.
+// The order of the copies depends only on the structs, so equal programs get equal descriptions.
+func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
+	structs := slices.Clone(from.Structs)
+	copies := map[schema.Ref]schema.Ref{0: 0}
+	var originals []schema.Ref
+	redirect := func(refs []*schema.Ref) {
+		for _, r := range refs {
+			if _, known := copies[*r]; !known {
+				copies[*r], originals = to.Add(schema.Type{}), append(originals, *r)
+			}
+			*r = copies[*r]
+		}
+	}
+	redirect(structRefs(structs))
+	for i := 0; i < len(originals); i++ {
+		t := from.Types[originals[i]]
+		if !keepFormer {
+			t.Former = nil
+			t.Constants = slices.DeleteFunc(slices.Clone(t.Constants), func(c schema.Constant) bool { return c.Removed })
+		}
+		redirect(typeRefs(&t))
+		to.Types[copies[originals[i]]] = t
+	}
+	return structs
+}
+
+// join returns a copy of the next description that also has the present types, and the present structs. The next one
+// has former fields and removed constants after a rollback, but the present one knows better.
+func join(next, present *schema.Description) (*schema.Description, []schema.Struct) {
+	d := &schema.Description{Format: schema.Format, Package: next.Package, Flags: next.Flags, Inspected: next.Inspected, Types: []schema.Type{{}}}
+	d.Structs = copyTypes(d, next, false)
+	return d, copyTypes(d, present, true)
+}
+
+// compact returns a description without the types that its structs do not use.
+func compact(joined *schema.Description) *schema.Description {
+	d := &schema.Description{Format: joined.Format, Package: joined.Package, Flags: joined.Flags, Inspected: joined.Inspected, Types: []schema.Type{{}}}
+	d.Structs = copyTypes(d, joined, true)
+	return d
+}

@@ -1,0 +1,193 @@
+package gobuild
+
+import (
+	"context"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/version"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"farm/internal/program/runtimesrc"
+)
+
+// The root of farm's module has package farm for the plain go command. This file calls it the library. A program must
+// have exactly one runtime, which the building farm supplies. So the go command never sees the files of the library.
+
+// module is the path of farm's module. It differs from runtimePath after "make module-path".
+const module = "farm"
+
+// libraryPath is the import path of the library. Only tests change it.
+var libraryPath = module
+
+// findWithRuntime lists the user's package. It also chooses the import path of the runtime, and replaces the library.
+func (p *Package) findWithRuntime(ctx context.Context) (listed, error) {
+	list, err := p.find(ctx, hostArch, ".", runtimePath, libraryPath)
+	if err == nil && slices.ContainsFunc(list, clashesWithRuntime) {
+		list, err = p.findAfterClash(ctx)
+	}
+	if err != nil {
+		return listed{}, err
+	}
+	for _, l := range list {
+		if !isLibrary(l) {
+			continue
+		}
+		p.isOutdated = p.isOutdated || isLaterRelease(l)
+		if err := p.replaceLibrary(l); err != nil {
+			return listed{}, fmt.Errorf("replace the package %s by the runtime: %w", l.ImportPath, err)
+		}
+	}
+	return list[0], nil
+}
+
+// clashesWithRuntime reports whether a module has a package with the import path of the runtime.
+func clashesWithRuntime(l listed) bool {
+	return l.ImportPath == runtimePath && (!l.Standard || l.Error != nil)
+}
+
+// findAfterClash lists the packages again while the runtime has its other path. It keeps that path unless the clash is with the library.
+func (p *Package) findAfterClash(ctx context.Context) (list []listed, err error) {
+	usualRoot := p.root
+	p.runtimePath = otherRuntimePath
+	if p.root, err = p.cache.goroot(p.tool, p.runtime, p.runtimePath); err != nil {
+		return nil, err
+	}
+	list, err = p.find(ctx, hostArch, ".", runtimePath, libraryPath)
+	if slices.ContainsFunc(list, func(l listed) bool { return l.ImportPath == runtimePath && isLibrary(l) }) {
+		p.runtimePath, p.root = runtimePath, usualRoot
+	}
+	return list, err
+}
+
+// programFolder has the packages host and runtimesrc. Builders look for both in a user's copy of the
+// module, so later versions must keep these paths.
+const programFolder = "internal/program"
+
+// libraryFolders lists the places of package host: the present one, and that of releases up to 0.11.
+var libraryFolders = []string{programFolder, "internal/run/program"}
+
+// isLibrary reports whether a package is the root of farm's module, in any version.
+func isLibrary(l listed) bool {
+	hasItsPath := l.ImportPath == runtimePath || l.ImportPath == libraryPath
+	if l.Module == nil || !hasItsPath {
+		return false
+	}
+	return slices.ContainsFunc(libraryFolders, func(folder string) bool {
+		_, err := os.Stat(filepath.Join(l.Dir, folder, "host"))
+		return err == nil
+	})
+}
+
+// isLaterRelease reports whether the last release of the library is later than that of this builder. An archive
+// with the name of a commit counts as earlier than each number.
+func isLaterRelease(library listed) bool {
+	archives, _ := os.ReadDir(filepath.Join(library.Dir, programFolder, "runtimesrc", "releases")) // a vendored module can lack them
+	return slices.ContainsFunc(archives, func(e os.DirEntry) bool {
+		return version.Compare("go"+strings.TrimSuffix(e.Name(), ".zip"), "go"+runtimesrc.LastRelease) > 0
+	})
+}
+
+// replaceLibrary hides the files of the library. If it has another import path than the runtime, one file takes their place.
+func (p *Package) replaceLibrary(l listed) error {
+	entries, err := os.ReadDir(l.Dir)
+	if err != nil {
+		return err
+	}
+	var own []rootEntry
+	if l.ImportPath != p.runtimePath {
+		source, err := forwardingSource(p.runtime, p.runtimePath)
+		if err != nil {
+			return err
+		}
+		own = append(own, rootEntry{path: forwardingFile, content: source})
+	}
+	if inCache, err := filepath.Rel(p.tool.GOMODCACHE, l.Dir); err == nil && filepath.IsLocal(inCache) {
+		return p.mirrorModuleCache(inCache, own)
+	}
+	for _, e := range entries {
+		if isGoFile(e.Name()) {
+			p.replaced[filepath.Join(l.Dir, e.Name())] = ""
+		}
+	}
+	if len(own) == 0 {
+		return nil
+	}
+	dir, err := p.cache.folderWith(own)
+	p.replaced[filepath.Join(l.Dir, forwardingFile)] = filepath.Join(dir, forwardingFile)
+	return err
+}
+
+func isGoFile(name string) bool { return strings.HasSuffix(name, ".go") }
+
+// mirrorModuleCache gives the go command a module cache of links, in which one folder has the given files instead of its Go files.
+// The go command refuses an overlay in that cache.
+func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error) {
+	var entries []rootEntry
+	for _, f := range files {
+		entries = append(entries, rootEntry{path: filepath.Join(folder, f.path), content: f.content})
+	}
+	for dir, inner := folder, ""; inner != "."; dir, inner = filepath.Dir(dir), dir {
+		list, err := os.ReadDir(filepath.Join(p.tool.GOMODCACHE, dir))
+		if err != nil {
+			return err
+		}
+		for _, e := range list {
+			name := filepath.Join(dir, e.Name())
+			if isReplaced := dir == folder && isGoFile(name); !isReplaced && name != inner {
+				entries = append(entries, rootEntry{path: name, target: filepath.Join(p.tool.GOMODCACHE, name)})
+			}
+		}
+	}
+	p.moduleCache, err = p.cache.folderWith(entries)
+	return err
+}
+
+// forwardingFile is the name of the file with the result of forwardingSource.
+const forwardingFile = "farm.go"
+
+// forwardingSource returns a package farm that forwards to the runtime's functions and types.
+func forwardingSource(runtime runtimesrc.Archive, importPath string) ([]byte, error) {
+	files, err := runtime.Files(importPath)
+	if err != nil {
+		return nil, err
+	}
+	code := fmt.Appendf(nil, "package farm\n\nimport runtime %q\n", importPath)
+	forward := func(keyword token.Token, name *ast.Ident) {
+		if name.IsExported() {
+			code = fmt.Appendf(code, "\n%s %s = runtime.%[2]s\n", keyword, name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if path.Dir(name) != "." {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), name, files[name], parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		ast.Inspect(file, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.FuncDecl:
+				if n.Recv == nil {
+					forward(token.VAR, n.Name)
+				}
+				return false
+			case *ast.TypeSpec:
+				if n.TypeParams == nil {
+					forward(token.TYPE, n.Name)
+				} else {
+					code = fmt.Appendf(code, "\ntype %s[T any] = runtime.%[1]s[T]\n", n.Name)
+				}
+			}
+			return true
+		})
+	}
+	return code, nil
+}

@@ -1,0 +1,64 @@
+package gobuild
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+
+	"farm/internal/value/schema"
+)
+
+// A program contains all types of the user's modules (see linktypes.go), and cannot tell which of
+// them its code needs. The linker can: it keeps each type that the code may put into an interface.
+// So this file links the program once more without farm's lists, and looks which types remain.
+
+// linkedTypes says which types of the user's modules an executable contains.
+type linkedTypes int
+
+const (
+	allTypes  linkedTypes = iota
+	usedTypes             // for that second executable, which never runs
+)
+
+// MarkSpareTypes sets schema.Type.Use for the types that the interfaces of a description can hold.
+// It builds nothing if there are none.
+func (p *Package) MarkSpareTypes(ctx context.Context, arch string, d *schema.Description) error {
+	held := map[schema.Ref]bool{}
+	for _, t := range d.Types {
+		for _, ref := range t.Holds {
+			held[d.Held(ref)] = true
+		}
+	}
+	if len(held) == 0 {
+		return nil
+	}
+	e, err := p.build(ctx, arch, usedTypes)
+	if err != nil {
+		return err
+	}
+	defer e.File.Close()
+	executable, err := io.ReadAll(e.File)
+	if err != nil {
+		return err
+	}
+	if !containsType(executable, "errors.errorString") { // which every program uses
+		return errors.New("this version of Go writes the names of types in an unknown form")
+	}
+	for ref := range held {
+		t := &d.Types[ref]
+		t.Use = schema.Spare
+		if containsType(executable, t.Text) {
+			t.Use = schema.Used
+		}
+	}
+	return nil
+}
+
+// containsType reports whether an executable has a type for which reflect prints the given text.
+// A named type shares its text with its pointer type, and a length precedes that text.
+func containsType(executable []byte, text string) bool {
+	text = "*" + text
+	return bytes.Contains(executable, append(binary.AppendUvarint(nil, uint64(len(text))), text...))
+}

@@ -1,0 +1,11 @@
+package host
+
+import (
+	"syscall"
+
+	"farm/internal/program/protocol"
+)
+
+func mapArea() ([]byte, error) {
+	return syscall.Mmap(protocol.AreaFD, 0, protocol.AreaBytes, syscall.PROT_READ, syscall.MAP_SHARED)
+}

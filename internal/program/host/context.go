@@ -1,0 +1,61 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"io"
+	"reflect"
+	"sync"
+	"time"
+
+	"farm/internal/base/wire"
+	"farm/internal/program/protocol"
+)
+
+// hangUpInterval is the time between two checks for the end of the attempt.
+const hangUpInterval = 20 * time.Millisecond
+
+var contextType = reflect.TypeFor[context.Context]()
+
+// errAttemptEnded is the cause of a context whose call has not returned.
+var errAttemptEnded = errors.New("farm has ended the attempt: it was cancelled, or has timed out")
+
+// announcedContext is the body of the last FrameContext. Only the goroutine that calls functions uses it.
+var announcedContext bool
+
+// announceContext tells the worker whether the following calls have a context, unless it knows that.
+func announceContext(has bool) {
+	if has != announcedContext {
+		announcedContext = has
+		worker.send(protocol.FrameContext, func(b []byte) []byte { return wire.AppendBool(b, has) })
+	}
+}
+
+// callContext returns the context of a call, and the function that ends it. It also ends when the worker hangs up.
+//
+// A timer looks for that. A waiting goroutine would outlast the call, and hide the deadlocks of other functions.
+func callContext() (context.Context, func()) {
+	if hasHungUp() { // the further inputs of an ended attempt must not begin
+		lost(io.EOF)
+	}
+	ctx, cancel := context.WithCancelCause(context.Background())
+	var mu sync.Mutex // guards timer
+	var timer *time.Timer
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(hangUpInterval, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if hasHungUp() {
+			cancel(errAttemptEnded)
+		} else if ctx.Err() == nil {
+			timer.Reset(hangUpInterval)
+		}
+	})
+	return ctx, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		timer.Stop()
+		cancel(nil)
+	}
+}

@@ -1,0 +1,159 @@
+package host
+
+import (
+	"errors"
+	"fmt"
+	"go/token"
+	"maps"
+	"path"
+	"reflect"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"farm/internal/engine/typeinfo/packages"
+	"farm/internal/value"
+	"farm/internal/value/schema"
+)
+
+// maxZeroBytes limits the unit of a schema.Zero.
+const maxZeroBytes = 64 << 10
+
+// Describe returns the description of the program's structs with methods.
+func Describe() schema.Description {
+	d := schema.Description{Format: schema.Format}
+	build, ok := debug.ReadBuildInfo()
+	if !ok {
+		build = &debug.BuildInfo{Path: "main"}
+	}
+	var structs, parameters []reflect.Type
+	names := slices.Sorted(maps.Keys(methods))
+	for _, name := range names {
+		parameters = append(parameters, parametersOf(name)...)
+		parameters = append(parameters, resultsOf(name)...)
+	}
+	refs := value.DescribeParameters(&d, parameters)
+	for _, name := range names {
+		t := reflect.TypeOf(methods[name])
+		if rt := t.In(0).Elem(); !slices.Contains(structs, rt) {
+			d.Package = rt.PkgPath()
+			structs, d.Structs = append(structs, rt), append(d.Structs, describeStruct(&d, rt, build.Main.Path))
+		}
+		s := &d.Structs[len(d.Structs)-1]
+		m := schema.Method{Name: strings.TrimPrefix(name, s.Name+"."), Variadic: t.IsVariadic()}
+		for _, rt := range parametersOf(name) {
+			m.Params = append(m.Params, refs[rt])
+		}
+		for _, rt := range resultsOf(name) {
+			m.Results = append(m.Results, refs[rt])
+		}
+		s.Methods = append(s.Methods, m)
+	}
+	markNested(d.Structs, structs)
+	if d.Package == "main" {
+		d.Package = build.Path
+	}
+	return d
+}
+
+// parametersOf returns the types of the arguments that a call of a method has.
+func parametersOf(method string) []reflect.Type { return parametersIn(reflect.TypeOf(methods[method])) }
+
+// parametersIn is parametersOf for the type of a method expression.
+func parametersIn(method reflect.Type) []reflect.Type {
+	list := slices.Collect(method.Ins())[1:]
+	if len(list) > 0 && list[0] == contextType {
+		return list[1:]
+	}
+	return list
+}
+
+// resultsOf returns the types of the values that the caller of a method gets.
+func resultsOf(method string) []reflect.Type {
+	list := slices.Collect(reflect.TypeOf(methods[method]).Outs())
+	if len(list) > 0 && isError(list[len(list)-1]) {
+		return list[:len(list)-1]
+	}
+	return list
+}
+
+// describeStruct describes a struct of a module, without its methods.
+func describeStruct(d *schema.Description, rt reflect.Type, module string) schema.Struct {
+	s := schema.Struct{Name: rt.Name(), ChecksReceivers: true}
+	r, err := value.NewReceiver(rt, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), value.CodecLimits{MaxBytes: maxZeroBytes})
+	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+		s.Obstacle = fmt.Sprintf("%s.%s%s is %s", s.Name, e.Variable, e.Path, e.Reason)
+	} else if err != nil {
+		s.Obstacle = err.Error()
+	} else if keepsState(rt) {
+		s.Zeros = zerosOf(r)
+		r.Describe(d, &s, func(pkg string) bool { return pkg == rt.PkgPath() || strings.HasPrefix(pkg+"/", module+"/") })
+	}
+	return s
+}
+
+// zerosOf returns schema.Struct.Zeros, given a zero struct.
+func zerosOf(r *value.Receiver) map[string]schema.Zero {
+	zeros := map[string]schema.Zero{}
+	for _, f := range r.Schema().Fields {
+		i := slices.IndexFunc(r.Roots, func(root value.Root) bool { return root.Name == f.Name })
+		if units, err := r.Codec.Encode(r.Roots[i : i+1]); err == nil {
+			typ := f.Source(func(pkg, name string) string { return path.Base(strings.TrimSuffix(pkg, "/v2")) + "." + name })
+			zeros[f.Name] = schema.Zero{Type: typ, Unit: units[0].Data}
+		}
+	}
+	return zeros
+}
+
+// keepsState reports whether calls can leave data in a struct. Errors and protobuf messages have their methods for
+// other purposes.
+func keepsState(rt reflect.Type) bool {
+	pointer := reflect.PointerTo(rt)
+	_, isMessage := methods[rt.Name()+".ProtoReflect"]
+	return pointer.NumMethod() > rt.NumMethod() && !pointer.Implements(errorType) && !isMessage
+}
+
+// markNested finds the structs that are parts of a receiver. Of two structs that contain each other, both can be receivers.
+func markNested(described []schema.Struct, structs []reflect.Type) {
+	parts := make([]map[reflect.Type]bool, len(structs))
+	for i, rt := range structs {
+		parts[i] = map[reflect.Type]bool{}
+		if described[i].Fields != 0 {
+			addParts(parts[i], rt, false)
+		}
+	}
+	for i, inner := range structs {
+		for j, outer := range structs {
+			if parts[j][inner] && !parts[i][outer] {
+				described[i].Nested = true
+			}
+		}
+	}
+}
+
+// addParts adds a type and its components to a set. A cache can have copies of other objects, so only its unexported
+// types count.
+func addParts(parts map[reflect.Type]bool, rt reflect.Type, inCache bool) {
+	if parts[rt] || (inCache && token.IsExported(rt.Name())) {
+		return
+	}
+	parts[rt] = true
+	switch rt.Kind() {
+	case reflect.Map:
+		addParts(parts, rt.Key(), inCache)
+		addParts(parts, rt.Elem(), inCache)
+	case reflect.Array, reflect.Slice, reflect.Pointer:
+		addParts(parts, rt.Elem(), inCache)
+	case reflect.Struct:
+		for f := range rt.Fields() {
+			addParts(parts, f.Type, inCache || f.Tag.Get("farm") == "-")
+		}
+	case reflect.Interface:
+		for _, own := range ownTypes {
+			if rt.NumMethod() > 0 && reflect.PointerTo(own).Implements(rt) {
+				addParts(parts, own, inCache)
+			}
+		}
+	default:
+	}
+}

@@ -1,0 +1,26 @@
+package host
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/program/protocol"
+)
+
+// encodeForCaller returns the JSON of a deployed method's result. Unexported fields beside exported ones can be
+// private on purpose, so the output only names them.
+func (c *caller) encodeForCaller(v reflect.Value) protocol.Result {
+	r := protocol.Result{JSON: c.directResults.JSON(v)}
+	if r.JSON == nil {
+		r = encode(v, false)
+	}
+	if r.JSON == nil { // the value can have a cycle
+		return r
+	}
+	if err := plainjson.CheckWritten(v); err != nil {
+		fmt.Fprintf(os.Stderr, "warning: in the result, %v; tasks.Method gets all fields\n", err)
+	}
+	return r
+}

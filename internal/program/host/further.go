@@ -1,0 +1,108 @@
+package host
+
+import (
+	"reflect"
+	"slices"
+	"time"
+
+	"farm/internal/program/protocol"
+)
+
+// This file delivers the further letters of a request, see protocol.Letter.
+
+// delivery is a call of a method that has returned.
+type delivery struct {
+	task     *Task
+	caller   *caller
+	result   protocol.Result
+	isAnswer bool // its error is for its caller
+	isQuiet  bool // its goroutines have ended
+}
+
+// deliver makes the call of a task, which must be the current one.
+func (s *server) deliver(task *Task, c *caller) delivery {
+	d := delivery{task: task, caller: c}
+	if slices.ContainsFunc(c.args, mayKeepEncoding) {
+		s.copiesAll = false
+		worker.detach(task.Method.Arguments)
+	}
+	misfit := c.setMethodArgs(task.Request)
+	if misfit != nil {
+		d.result.Error = clip("the arguments do not fit " + task.Call + ": " + misfit.Error())
+	} else {
+		d.result = c.invoke()
+	}
+	d.isAnswer = misfit != nil || c.returnedError
+	d.isQuiet = s.goroutines.awaitEnd()
+	return d
+}
+
+// mayKeepEncoding reports whether decoding could give a parameter a part of the request, for example through UnmarshalBinary.
+func mayKeepEncoding(parameter reflect.Value) bool {
+	t := parameter.Type()
+	if t.Kind() == reflect.Slice && t.Name() == "" {
+		t = t.Elem()
+	}
+	isPredeclared := t.PkgPath() == "" && t.Name() != ""
+	return !isPredeclared || t.Kind() > reflect.Complex128
+}
+
+// deliverAll makes the call of a request, and then delivers its first further letters. It returns the last call.
+func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, first *caller) delivery {
+	began, task := time.Now(), &Task{Request: req}
+	current.Store(task)
+	s.copiesAll = req.HasOnlyArguments()
+	last := s.deliver(task, first)
+	for i := range req.Method.Further {
+		resp.Allocated += s.allocations.Take()
+		if !protocol.MayBeginLetter(began, resp.Allocated) || !s.hasLeftNothing(last) {
+			break
+		}
+		next := requestOf(req, &req.Method.Further[i])
+		c, err := s.objects.last.callerFor(reflect.ValueOf(methods[next.Call]), next)
+		if err != nil { // the next request gets that refusal
+			break
+		}
+		task = beginLetter(last.task, next)
+		if task == nil {
+			break
+		}
+		last = s.deliver(task, c)
+	}
+	return last
+}
+
+// hasLeftNothing reports whether a call has succeeded, and has left no goroutines, open files or
+// changed folders behind. Only then can the next letter follow before the worker has seen a response.
+func (s *server) hasLeftNothing(d delivery) bool {
+	if d.result.Error != "" || !d.isQuiet || s.goroutines.leak() {
+		return false
+	}
+	return onlyComputes || !(s.folders.changed() || s.temp.hasNews() || s.files.leak())
+}
+
+// requestOf returns the request for a further letter. It is a copy of the first request, with the task,
+// the method and the arguments of the letter.
+func requestOf(first *protocol.Request, l *protocol.Letter) *protocol.Request {
+	req, method := *first, *first.Method
+	req.Task, req.Call, req.Method = l.Task, l.Call, &method
+	method.Arguments, method.Posts = l.Arguments, l.Posts
+	return &req
+}
+
+// beginLetter makes a letter the current task, and tells the worker. It sends that frame at once,
+// because the letter may crash the process.
+//
+// It returns nil if the previous task has submitted a task other than a post, or has removed its
+// namespace. The worker must then judge that task before another letter begins.
+func beginLetter(before *Task, req *protocol.Request) *Task {
+	worker.callMu.Lock()
+	defer worker.callMu.Unlock()
+	if before.submitted || before.removes {
+		return nil
+	}
+	task := &Task{Request: req}
+	current.Store(task)
+	worker.send(protocol.FrameNextLetter, emptyBody)
+	return task
+}

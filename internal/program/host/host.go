@@ -1,0 +1,253 @@
+// Package host is farm's part of a compiled program. It reads the requests of the worker, calls the user's
+// functions, and encodes their results. Package farm is its face for users.
+//
+// This package and all that it imports are compiled into programs (see package runtimesrc), so they can only use the
+// standard library. In a process that no worker has started, it does nothing.
+package host
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"reflect"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"farm/internal/base/sys/quietpipe"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
+	"farm/internal/program/protocol"
+	"farm/internal/work/round"
+)
+
+// exitProtocol is the exit code of a process that has lost its worker, or that cannot serve a request. Unless that is
+// its first one, every worker repeats it in a new process.
+const exitProtocol = 121
+
+var (
+	worker  *connection // nil if no worker has started this process
+	setting protocol.Setting
+	current atomic.Pointer[Task] // nil between calls
+)
+
+// init runs before the packages that import package farm. So their variables can depend on the task of main.
+func init() {
+	var ok bool
+	if setting, ok = protocol.ParseSetting(os.Getenv(protocol.Variable)); !ok {
+		return
+	}
+	_ = os.Unsetenv(protocol.Variable)
+	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // systemd and Slurm can signal all processes of a worker
+	debug.SetMaxStack(setting.StackBytes)
+	worker = &connection{in: bufio.NewReaderSize(quietpipe.NewPollingReader(protocol.RequestFD), frame.ReadAhead), out: quietpipe.NewWriter(protocol.ResponseFD)}
+	if setting.Main {
+		worker.ready()
+		current.Store(&Task{Request: worker.nextRequest()})
+		return
+	}
+	beforeInit = takeSnapshot()
+}
+
+// CheckBuilder ends a program in which this package comes from farm's module instead of package runtimesrc. Its builder was too old
+// to replace that copy, and has registered the user's functions with a second runtime. Only main can run without them.
+func CheckBuilder() {
+	isFromModule := strings.HasSuffix(reflect.TypeFor[connection]().PkgPath(), "/internal/program/host")
+	if isFromModule && worker != nil && !setting.Main {
+		fmt.Fprintln(os.Stderr, "the farm command that has built this program is older than the version of farm in its go.mod: upgrade the command")
+		os.Exit(1)
+	}
+}
+
+// Serve answers requests until the worker ends the process. It returns if the function main has to run instead.
+// All init functions of the program must have run.
+func Serve(hasMain bool) {
+	switch {
+	case hasMain && (worker == nil || setting.Main):
+		return
+	case worker == nil:
+		fmt.Fprintln(os.Stderr, "only a worker of farm can run this program")
+		os.Exit(1)
+	case setting.Main:
+		worker.send(protocol.FrameResponse, (&protocol.Response{Refusal: "the program has no function main: name the function to call"}).Append)
+		os.Exit(1)
+	}
+	go serveCalls() // the caller is locked to its thread, which would slow down each switch of goroutines
+	select {}
+}
+
+// connection is the end of the pipes in the program.
+type connection struct {
+	callMu sync.Mutex // held from a frame until its reply, and while a call ends
+	in     *bufio.Reader
+	places round.Pipe
+
+	lastArguments [protocol.MaxPostArguments]lastArgument // callMu guards them
+
+	// Only the goroutine that reads requests uses these fields.
+	request []byte // body of the present request; nil if that is in the area
+	spare   []byte // body of an earlier one, to which nothing refers
+	area    []byte // nil before its first request, see protocol.AreaFD
+
+	sendMu       sync.Mutex // guards the following fields, and the order of frames
+	out          *quietpipe.Writer
+	buf          []byte // has the frames that wait for the next one
+	gather       frame.Gather
+	lastProgress time.Time
+}
+
+// lost ends the process after an error of a pipe.
+func lost(err error) {
+	if !errors.Is(err, io.EOF) {
+		fmt.Fprintln(os.Stderr, "the program has lost its connection to the worker:", err)
+	}
+	os.Exit(exitProtocol)
+}
+
+func (c *connection) ready() {
+	const renewsTemp, knowsObjects = true, true
+	c.send(protocol.FrameReady, func(b []byte) []byte {
+		const canYield, canKeep, knowsLetters, knowsArea = true, true, true, true
+		b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
+		b = wire.AppendBool(wire.AppendBool(b, canYield), canKeep)
+		return wire.AppendBool(wire.AppendBool(b, knowsLetters), knowsArea)
+	})
+}
+
+func (c *connection) nextRequest() *protocol.Request {
+	t, body, err := frame.ReadTrusted(c.in, c.spare)
+	switch {
+	case err != nil:
+		lost(err)
+	case t == protocol.FrameRequestInArea:
+		c.request, body = nil, c.requestInArea(wire.NewReader(body).Uint())
+	case t == protocol.FrameRequest:
+		c.request = body
+	default:
+		lost(frame.ErrInvalid)
+	}
+	if cap(c.request) >= cap(c.spare) { // it has the memory of the spare one, or would replace it
+		c.spare = nil
+	}
+	r, err := protocol.ReadRequest(body)
+	if err != nil {
+		lost(err)
+	}
+	r.Place = c.places.Pass(r.Place)
+	return r
+}
+
+// requestInArea returns the body of the frame in the area.
+func (c *connection) requestInArea(frameBytes uint64) []byte {
+	if c.area == nil {
+		var err error
+		if c.area, err = mapArea(); err != nil {
+			lost(err)
+		}
+	}
+	return c.area[frame.HeaderBytes:frameBytes:frameBytes]
+}
+
+// detach gives arguments their own memory if they are in the area, which the next request overwrites.
+func (c *connection) detach(arguments [][]byte) {
+	for i := 0; c.request == nil && i < len(arguments); i++ {
+		arguments[i] = bytes.Clone(arguments[i])
+	}
+}
+
+// endRequest lets go of the present request. The next one reuses its memory if nothing refers to it.
+func (c *connection) endRequest(isUnused bool) {
+	if isUnused && c.spare == nil && cap(c.request) <= maxReusedBytes {
+		c.spare = c.request
+	}
+	c.request = nil
+}
+
+func (c *connection) send(t byte, body func([]byte) []byte) {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	c.sendLocked(t, body)
+}
+
+func (c *connection) sendLocked(t byte, body func([]byte) []byte) {
+	c.add(t, body)
+	c.flush()
+}
+
+// sendSoon is like send, but a small frame shares the system call of the next one.
+func (c *connection) sendSoon(t byte, body func([]byte) []byte) {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	c.add(t, body)
+	if len(c.buf) > frame.ReadAhead {
+		c.flush()
+	}
+}
+
+// sendGathered is like sendSoon, for a frame with large byte slices.
+func (c *connection) sendGathered(t byte, body func([]byte, *frame.Gather) []byte) {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	defer c.gather.Reset()
+	start := len(c.buf)
+	c.buf = body(frame.Start(c.buf, t), &c.gather)
+	parts, err := c.gather.End(c.buf, start)
+	if err != nil {
+		lost(err)
+	}
+	if len(parts) > 1 || len(c.buf) > maxWaitingPosts {
+		c.written(c.out.WriteAll(parts))
+	}
+}
+
+func (c *connection) add(t byte, body func([]byte) []byte) {
+	start := len(c.buf)
+	c.buf = body(frame.Start(c.buf, t))
+	if _, err := frame.End(c.buf[start:]); err != nil {
+		lost(err)
+	}
+}
+
+func (c *connection) flush() { c.written(c.out.Write(c.buf)) }
+
+// written follows a write of all waiting frames.
+func (c *connection) written(_ int, err error) {
+	if err != nil {
+		lost(err)
+	}
+	c.buf = c.buf[:0]
+	if cap(c.buf) > frame.MaxKeptBuffer {
+		c.buf = nil
+	}
+}
+
+// call sends a frame, and returns the reply. The caller must hold callMu.
+func (c *connection) call(t byte, body func([]byte) []byte) ([]byte, error) {
+	c.send(t, body)
+	return c.reply()
+}
+
+// reply reads a reply. The caller must hold callMu.
+func (c *connection) reply() ([]byte, error) {
+	t, body, err := frame.ReadTrusted(c.in, nil)
+	if err == nil && t != protocol.FrameReply {
+		err = frame.ErrInvalid
+	}
+	if err != nil {
+		lost(err)
+	}
+	r := wire.NewReader(body)
+	if message := r.String(); message != "" {
+		return nil, errors.New(message)
+	}
+	return r.Bytes(), nil
+}
+
+func emptyBody(b []byte) []byte { return b }

@@ -1,0 +1,92 @@
+package host
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"unicode"
+
+	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/plainjson"
+	"farm/internal/program/protocol"
+)
+
+// A client converts the key unit_price for the field UnitPrice. This file refuses the keys that arrive without
+// that conversion, for example in a subtask.
+
+// isBatchOfMap reports whether a request comes from a map, whose client warns of such keys itself.
+func isBatchOfMap(req *protocol.Request) bool {
+	position, ok := strings.CutPrefix(req.Task, req.Job+".")
+	return ok && req.Job != "" && strings.Trim(position, "0123456789") == ""
+}
+
+// checkKeys returns an error if a key of an input has missed its field.
+func (c *caller) checkKeys(t reflect.Type, j []byte) error {
+	if !c.checksKeys || bytes.IndexByte(j, '{') < 0 || predeclared(t) {
+		return nil
+	}
+	var tree any
+	_ = json.Unmarshal(j, &tree) // the parameter has read it
+	if key, field := missedKey(t, tree); key != "" {
+		return fmt.Errorf("the key %.100q does not fill the field %s, which would stay zero: give the field the tag `json:%.100[1]q`", key, field)
+	}
+	return nil
+}
+
+// missedKey returns a key in decoded JSON that has only the words of a field which no key fills, and that field.
+func missedKey(t reflect.Type, tree any) (key, field string) {
+	object, _ := tree.(map[string]any)
+	elements, _ := tree.([]any)
+	if len(object)+len(elements) == 0 || plainjson.ReadsJSON(t) {
+		return "", ""
+	}
+	switch t.Kind() {
+	case reflect.Pointer:
+		return missedKey(t.Elem(), tree)
+	case reflect.Struct:
+		return missedKeyOfStruct(t, object)
+	case reflect.Map, reflect.Slice, reflect.Array:
+		for _, element := range slices.AppendSeq(elements, maps.Values(object)) {
+			key, field = missedKey(t.Elem(), element)
+			if key != "" {
+				break
+			}
+		}
+	}
+	return key, field
+}
+
+func missedKeyOfStruct(t reflect.Type, object map[string]any) (key, field string) {
+	keys := slices.Sorted(maps.Keys(object))
+	for _, f := range plainjson.FieldsOf(t) {
+		if f.Fate != jsonfields.Shown {
+			continue
+		}
+		name := f.Key
+		isOwn := func(key string) bool { return jsonfields.MatchKey(key, name, f.Alias) != jsonfields.NoMatch }
+		isSimilar := func(key string) bool { return !strings.HasPrefix(key, "_") && letters(key) == letters(name) }
+		if i := slices.IndexFunc(keys, isOwn); i >= 0 {
+			key, field = missedKey(f.Type, object[keys[i]])
+		} else if i := slices.IndexFunc(keys, isSimilar); i >= 0 {
+			key, field = keys[i], f.Name
+		}
+		if key != "" {
+			break
+		}
+	}
+	return key, field
+}
+
+// letters returns the letters and digits of a name, in lower case.
+func letters(name string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsLetter(r) || unicode.IsDigit(r) {
+			return unicode.ToLower(r)
+		}
+		return -1
+	}, name)
+}

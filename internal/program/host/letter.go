@@ -1,0 +1,153 @@
+package host
+
+import (
+	"fmt"
+	"go/token"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+
+	"farm/internal/program/protocol"
+	"farm/internal/value/numbers"
+)
+
+// This file checks and encodes messages, for a worker and for a unit test alike.
+
+// Letter is a message as a method has written it.
+type Letter struct {
+	Namespace string
+	Call
+	Options any    // the description of a task, or nil
+	Timer   string // name of a named timer
+	Reply   *Call  // nil unless it is a request
+}
+
+// Call is a method with its arguments.
+type Call struct {
+	Method    any // a method expression, or a name
+	Arguments []any
+}
+
+// encodedCall is a Call that can travel.
+type encodedCall struct {
+	name      string
+	function  reflect.Value // invalid if the call has only a name, which this program does not know
+	isTyped   bool          // the call has a method expression
+	values    []any
+	arguments [][]byte // of the values; before encodeRest, it is nil for each value with numbers.Memory
+	misfit    string   // see protocol.Envelope
+}
+
+// encode checks a letter, and encodes its call and its reply. If the letter asks for no reply, that result is zero.
+func (l Letter) encode() (call, reply encodedCall, err error) {
+	call, err = l.Call.encode(false)
+	if err != nil || l.Reply == nil {
+		return call, reply, err
+	}
+	if !strings.Contains(call.name, ".") {
+		return call, reply, fmt.Errorf("%s is a function of a cell, but only a method can answer a request", call.name)
+	}
+	if reply, err = l.Reply.encode(true); err != nil {
+		return call, reply, err
+	}
+	return call, reply, checkResult(call, reply)
+}
+
+func (c Call) encode(isReply bool) (e encodedCall, err error) {
+	if e.name, err = NameOf(c.Method); err != nil {
+		return e, err
+	}
+	e.values, e.arguments = c.Arguments, make([][]byte, len(c.Arguments))
+	if err := e.encodeUnless(func(v any) bool { return numbers.Memory(v) != nil }); err != nil {
+		return e, err
+	}
+	e.function = reflect.ValueOf(c.Method)
+	e.isTyped = e.function.Kind() == reflect.Func
+	if !e.isTyped {
+		e.function = reflect.ValueOf(methods[e.name])
+	}
+	if !e.function.IsValid() || takesUnchanged(e.function.Type(), c.Arguments, isReply) {
+		return e, nil
+	}
+	if err := e.encodeRest(); err != nil {
+		return e, err
+	}
+	err = tryArguments(e.function, &protocol.Request{Call: e.name, Strict: true, Method: &protocol.Method{Arguments: e.arguments}}, isReply)
+	if err == nil || e.isTyped || isReply {
+		return e, err
+	}
+	e.misfit = err.Error() // only the farm knows which program the name means
+	return e, nil
+}
+
+// takesUnchanged reports whether arguments have exactly the types of a method's parameters. That saves decoding them.
+func takesUnchanged(method reflect.Type, args []any, isReply bool) bool {
+	parameters := parametersIn(method)
+	if method.IsVariadic() || takesReply(parameters) != isReply {
+		return false
+	}
+	if isReply {
+		parameters = parameters[1:]
+	}
+	return slices.EqualFunc(parameters, args, func(t reflect.Type, arg any) bool { return reflect.TypeOf(arg) == t })
+}
+
+// tryArguments returns the error with which a method would refuse the arguments of a call.
+func tryArguments(method reflect.Value, req *protocol.Request, isReply bool) error {
+	c, err := callerOf(method, []reflect.Value{{}}, req)
+	if err != nil {
+		return err
+	}
+	if _, err = c.takeReply(isReply); err == nil {
+		err = c.setOwnArgs(req)
+	}
+	if err != nil {
+		return fmt.Errorf("the arguments of a message do not fit %s: %w", req.Call, err)
+	}
+	return nil
+}
+
+// MisfitOfInputs returns protocol.Envelope.Misfit for a subtask whose arguments are JSON.
+func MisfitOfInputs(call string, inputs []string) string {
+	method, isOwn := methods[call]
+	if !isOwn {
+		return ""
+	}
+	req := &protocol.Request{Call: call, Strict: true, Inputs: toBytes(inputs), Method: &protocol.Method{}}
+	if err := tryArguments(reflect.ValueOf(method), req, false); err != nil {
+		return strings.ToValidUTF8(err.Error(), "")
+	}
+	return ""
+}
+
+func toBytes(texts []string) (list [][]byte) {
+	for _, text := range texts {
+		list = append(list, []byte(text))
+	}
+	return list
+}
+
+// NameOf returns a name such as "Seat.Reserve" for that text, or for the expression (*Seat).Reserve. It reads the function's
+// symbol, because a search among the methods of its type would keep the linker from dropping unused methods.
+func NameOf(method any) (string, error) {
+	v := reflect.ValueOf(method)
+	if v.Kind() == reflect.String {
+		return v.String(), nil
+	}
+	if v.Kind() == reflect.Func && !v.IsNil() && v.Type().NumIn() > 0 {
+		receiver := v.Type().In(0)
+		prefix := "." + receiver.Name() + "."
+		if receiver.Kind() == reflect.Pointer {
+			receiver = receiver.Elem()
+			prefix = ".(*" + receiver.Name() + ")."
+		}
+		symbol := runtime.FuncForPC(v.Pointer()).Name()
+		name := symbol[strings.LastIndex(symbol, ".")+1:]
+		isMethod := receiver.Kind() == reflect.Struct && strings.HasSuffix(symbol, prefix+name)
+		if isMethod && token.IsIdentifier(name) && token.IsExported(name) {
+			return receiver.Name() + "." + name, nil
+		}
+	}
+	return "", fmt.Errorf("a value of the type %T names no exported method of a struct: write it like (*Account).Deposit", method)
+}

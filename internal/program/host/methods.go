@@ -1,0 +1,262 @@
+package host
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/program/protocol"
+	"farm/internal/value"
+)
+
+const (
+	// methodGrace is the time that the goroutines of a method have to end after it has returned.
+	methodGrace = time.Second
+	// maxResultWithJSON is the greatest size of an encoded result that also gets JSON, in bytes.
+	maxResultWithJSON = 128 << 10
+)
+
+var (
+	methods  = map[string]any{}           // by names such as Shard.Assign; the first parameter points to the receiver
+	ownTypes []reflect.Type               // that the interfaces in a receiver can hold
+	globals  = map[string]reflect.Value{} // the first pointers in the package-level variables, by their names
+	watched  = map[string]reflect.Value{} // the package-level variables of all packages of the user, by their names
+	// answerMethod is nil in a program without methods, so that the linker leaves out their runtime.
+	answerMethod func(*server, *protocol.Request, *protocol.Response)
+)
+
+// RegisterMethod makes a method of the user's package available. Only init functions can call it.
+func RegisterMethod(name string, method any) {
+	recordPackage("(*"+strings.Replace(name, ".", ").", 1), method)
+	methods[name], answerMethod = method, (*server).callMethod
+}
+
+// RegisterType makes the type T of the user's package known, given a []*T. Only init functions can call it.
+func RegisterType(sample any) { ownTypes = append(ownTypes, reflect.TypeOf(sample).Elem().Elem()) }
+
+// RegisterVariable records a package-level variable, and its pointer if it has one. The name is qualified, as in plans.Pro, if
+// the variable belongs to another package than the methods. Only init functions can call it.
+func RegisterVariable(name string, address any) {
+	v := reflect.ValueOf(address).Elem()
+	watched[name] = v
+	if v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	if v.Kind() == reflect.Pointer && !v.IsNil() {
+		globals[name] = v.Elem().Addr()
+	}
+}
+
+// callMethod answers a request with a namespace.
+func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
+	if req.Method.Encode {
+		resp.Results = []protocol.Result{s.objects.last.encodeKept(req)}
+		return
+	}
+	s.enterFolder(req)
+	c, err := s.prepareMethod(req)
+	if err != nil {
+		resp.Refusal = clip(err.Error())
+		return
+	}
+	object := s.objects.last
+	object.gauge.BeforeRunning()
+	last := s.deliverAll(req, resp, c)
+	task, r, quiet := last.task, last.result, last.isQuiet
+	if last.caller.values == 0 {
+		resp.Type = protocol.NoValue
+	}
+	resp.Answer = req.Method.Answers() && last.isAnswer
+	resp.Lingering = req.Method.Object != 0 && !quiet
+	hasWritten := req.Method.Read && quiet && object.reportChanges()
+	switch {
+	case r.Error != "":
+	case !quiet:
+		r = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
+	case task.removesNamespace():
+		worker.send(protocol.FrameRemove, emptyBody)
+	case req.Method.Read, req.Method.Keep:
+	default:
+		r = object.storeAfter(r)
+	}
+	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
+	resp.Lendable = req.Method.Object != 0 && !object.HasCaches()
+	if req.Method.Collect {
+		object.gauge.Keep(object.forgetOutlines)
+		object.gauge.Collect()
+	}
+	object.measure()
+	dirty := s.checkFolder(task, true)
+	resp.Spent = !quiet || s.leftBehind(dirty, true)
+	if req.Method.Keep && resp.Spent && !object.failed { // the changes would end with the process
+		r = object.storeAfter(r)
+	}
+	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
+}
+
+// storeAfter stores the fields after a call. It returns the result of the call, or the error of storing.
+func (s *state) storeAfter(r protocol.Result) protocol.Result {
+	if err := s.store(); err != nil {
+		return protocol.Result{Error: clip(err.Error())}
+	}
+	return r
+}
+
+// encodeKept answers protocol.Method.Encode. After an error the worker ends the process.
+func (s *state) encodeKept(req *protocol.Request) protocol.Result {
+	current.Store(&Task{Request: req}) // a MarshalBinary method can use package farm
+	s.beginMeasuring()
+	r := s.storeAfter(protocol.Result{JSON: []byte("null")})
+	s.measure()
+	if s.gauge != nil {
+		s.gauge.Tidy()
+	}
+	return r
+}
+
+// prepareMethod gives the receiver the state of the namespace, and returns the caller of the method.
+func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
+	method := reflect.ValueOf(methods[req.Call])
+	if !method.IsValid() {
+		return nil, notAMethod(req.Call)
+	}
+	if s.objects == nil {
+		s.objects = newObjects()
+	}
+	object, err := s.objects.enter(method.Type().In(0).Elem(), req.Method)
+	if err != nil {
+		return nil, err
+	}
+	if c, err = object.callerFor(method, req); err != nil {
+		return nil, err
+	}
+	if err := object.load(req.Method); err != nil {
+		return nil, err
+	}
+	object.switchCaches(req.Method.Read)
+	return c, object.prepareComparison(req.Method.Read)
+}
+
+func notAMethod(call string) error {
+	return fmt.Errorf("%.100s is not a method of the program: call an exported method of a struct without type parameters", call)
+}
+
+// callerFor returns the caller of a method of the receiver.
+func (s *state) callerFor(method reflect.Value, req *protocol.Request) (*caller, error) {
+	if !method.IsValid() {
+		return nil, notAMethod(req.Call)
+	}
+	c, err := callerOf(method, []reflect.Value{s.Pointer}, req)
+	if err != nil {
+		return nil, err
+	}
+	if c.values > 1 {
+		return nil, fmt.Errorf("%s returns %d values, but a method can return one value and an error: return a struct", req.Call, c.values)
+	}
+	c.options.Strict = true // a misspelled key would otherwise store a zero for good
+	if req.Method.Exact {
+		c.encodeResult = encodeExactly
+	} else if req.Method.Object != 0 {
+		c.encodeResult = c.encodeForCaller
+	}
+	return c, nil
+}
+
+// isQuiet reports whether all other goroutines belong to Go or to this package.
+func isQuiet() bool {
+	stacks, complete := allStacks()
+	isForeign := func(stack string) bool {
+		if strings.HasPrefix(stack, "goroutine 1 ") { // it has started the runtime
+			return false
+		}
+		creators := []string{"runtime.", "os/signal.", reflect.TypeFor[server]().PkgPath() + "."}
+		return !slices.ContainsFunc(creators, func(creator string) bool { return strings.Contains(stack, "\ncreated by "+creator) })
+	}
+	return complete && !slices.ContainsFunc(stacks[1:], isForeign) // the first stack is the caller's
+}
+
+// awaitEnd reports whether the goroutines with the user's code end within methodGrace.
+func (g *goroutines) awaitEnd() bool {
+	const step = 5 * time.Millisecond
+	g.update(true)
+	for waited := time.Duration(0); g.lingering && waited < methodGrace; waited += step {
+		time.Sleep(step)
+		g.update(true)
+	}
+	return !g.lingering
+}
+
+// setMethodArgs sets all parameters of a method.
+func (c *caller) setMethodArgs(req *protocol.Request) error {
+	end := req.Method.RepliesTo
+	reply, err := c.takeReply(end.Request != "")
+	if reply.IsValid() {
+		err = setReply(reply, end, req.After[end.Request])
+	}
+	if err != nil {
+		return err
+	}
+	return c.setOwnArgs(req)
+}
+
+// setOwnArgs sets the parameters that the caller has chosen, from its input or from its encoded arguments.
+func (c *caller) setOwnArgs(req *protocol.Request) error {
+	if len(req.Inputs) > 0 && len(c.args) > 0 {
+		return c.setArgs(req.Inputs[0])
+	}
+	fixed, given := len(c.args), len(req.Inputs)+len(req.Method.Arguments)
+	variadic := c.function.Type().IsVariadic()
+	if variadic {
+		fixed--
+	}
+	if given < fixed || (given > fixed && !variadic) {
+		return fmt.Errorf("it takes %d, and the call has %d", fixed, given)
+	}
+	if further := len(req.Method.Arguments) - fixed; further > 0 { // at once, because a decoded value must stay at its address
+		c.args[fixed].Set(reflect.MakeSlice(c.args[fixed].Type(), further, further))
+	}
+	for i, encoded := range req.Method.Arguments {
+		to := c.args[min(i, fixed)]
+		if i >= fixed {
+			to = to.Index(i - fixed)
+		}
+		if err := value.Exact.DecodeAndWarn(value.Codec{}, encoded, 0, value.Root{Value: to}, warnOfType); err != nil {
+			return fmt.Errorf("argument %d: %w", i+1, err)
+		}
+	}
+	return nil
+}
+
+// encodeExactly encodes the result for a caller in Go. A small result also gets JSON, for people.
+func encodeExactly(v reflect.Value) protocol.Result {
+	encoded, err := value.Exact.Encode(v)
+	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+		e.Variable = "result"
+	}
+	warnOfUnsent("the result", v)
+	switch {
+	case err != nil:
+		return protocol.Result{Error: clip(withoutCellAdvice(err).Error())}
+	case len(encoded) > protocol.MaxResult:
+		return protocol.Result{Error: fmt.Sprintf("the result has %d bytes, the limit is %d: keep it in a field", len(encoded), protocol.MaxResult)}
+	case len(encoded) > maxResultWithJSON:
+		return protocol.Result{Encoded: encoded, Missing: "a large result of a method has no JSON: read it in Go with Info.Decode"}
+	}
+	if j, isBasic := value.MarshalBasic(nil, v, protocol.MaxResult); isBasic {
+		return protocol.Result{JSON: j, Encoded: encoded}
+	}
+	r := limited(marshal(v)) // this JSON may lack data, because the caller reads the exact value
+	r.Encoded = encoded
+	return r
+}
+
+// Namespace returns the namespace of the running method, or "".
+func Namespace() string {
+	if t := current.Load(); t != nil && t.Method != nil {
+		return t.Method.Namespace
+	}
+	return ""
+}

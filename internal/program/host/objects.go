@@ -1,0 +1,85 @@
+package host
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"strings"
+
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/program/protocol"
+	"farm/internal/value"
+)
+
+// objects has the receivers of a process. It has only one, unless the process serves a deployment. The worker decides
+// which of them stay.
+//
+// A method can keep a pointer to its fields in a package-level variable, and a method of another namespace can write through
+// it. So an object compares its fields with their stored form before it runs again, and no object gets the memory of another.
+type objects struct {
+	gauge    *gcpace.Gauge                    // can be nil
+	samples  map[reflect.Type]*value.Receiver // no method runs on them
+	variants map[variant]*value.Receiver      // the same for namespaces that keep generic types
+	states   map[uint64]*state                // by protocol.Method.Object
+	last     *state                           // of the present or the last call
+}
+
+// variant identifies a receiver with schema.Binding.Instances.
+type variant struct {
+	receiver  reflect.Type
+	instances string
+}
+
+func newObjects() *objects {
+	return &objects{variants: map[variant]*value.Receiver{}, samples: map[reflect.Type]*value.Receiver{}, states: map[uint64]*state{}}
+}
+
+// enter returns the object of a call. A new object has zero fields.
+func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, error) {
+	for _, number := range m.Forget {
+		delete(o.states, number)
+	}
+	if s := o.states[m.Object]; s != nil {
+		s.exposed = s != o.last
+		o.last = s
+		return s, nil
+	}
+	if o.samples[receiver] == nil {
+		sample, err := newReceiver(receiver, m.ValueBytes)
+		if err != nil {
+			return nil, err
+		}
+		o.samples[receiver] = sample
+	}
+	if o.gauge == nil { // after the first sample, so that the types do not count as memory of a namespace
+		o.gauge = newGauge()
+	}
+	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]value.Unit{}, isDeployed: m.Object != 0}
+	s.Tracker.Notes = reportWhole
+	s.replan = func(instances []string) (*value.Receiver, error) { return o.sampleWith(receiver, instances) }
+	o.states[m.Object], o.last = s, s
+	return s, nil
+}
+
+// sampleWith returns the sample of a receiver that stores some instances of generic types as a cell does.
+func (o *objects) sampleWith(receiver reflect.Type, instances []string) (*value.Receiver, error) {
+	key := variant{receiver, strings.Join(instances, " ")}
+	if o.variants[key] == nil {
+		sample, err := o.samples[receiver].WithInstances(instances)
+		if err != nil {
+			return nil, err
+		}
+		registerGlobals(sample, isQuiet())
+		o.variants[key] = sample
+	}
+	return o.variants[key], nil
+}
+
+// warnOfAlteration tells the user that a field has changed between two calls in its namespace.
+func warnOfAlteration(field string) {
+	const text = "warning: %s has changed between two calls in this namespace, so farm has restored its stored value. " +
+		"Probably a package-level variable points into it, and a method of another namespace has written there: " +
+		"keep a copy in that variable, or send a message. " +
+		"Or a MarshalBinary method returns other bytes for the same value, as gob does for a map: write the keys in order\n"
+	fmt.Fprintf(os.Stderr, text, field)
+}

@@ -1,0 +1,93 @@
+package host
+
+import (
+	"os"
+	"slices"
+	"time"
+
+	"farm/internal/program/protocol"
+)
+
+// This file decides whether a process can go on after what its calls have left behind.
+//
+// Goroutines and open files last within a job. But the worker restores the private folder for each input, and credits
+// files, checkpoints and subtasks to the running call. So a process ends if it would lose a file that it needs. And if a
+// lingering goroutine may have acted in the name of a later call, that call is abandoned, and runs again in a new process.
+
+// filesInterval is the number of calls after which the process looks for leaked descriptors.
+const filesInterval = 16
+
+// enterFolder records the state of the private folder at the start of a request. It ends the process if the worker has
+// removed files that it needs, or if a goroutine has already written into the prepared folder.
+func (s *server) enterFolder(req *protocol.Request) {
+	s.forOneCall = req.Folder == protocol.FolderForOneCall
+	if req.Folder == protocol.FolderUnchanged {
+		return
+	}
+	s.prepared = time.Now()
+	if s.calls > 0 && s.files.fragile {
+		os.Exit(exitProtocol)
+	}
+	if s.forOneCall && s.calls > 0 && !s.goroutines.lingering {
+		s.folders = nil
+		returnHome()
+		return
+	}
+	s.folders = takeSnapshot()
+	if s.goroutines.lingering && slices.ContainsFunc(s.folders.entries, func(e entry) bool { return e.stamp.writtenSince(s.prepared) }) {
+		os.Exit(exitProtocol)
+	}
+}
+
+// abandoner returns the value of Task.abandon for the next call. Its caller must hold callMu.
+func (s *server) abandoner(resp *protocol.Response) func() {
+	if !s.goroutines.lingering {
+		return nil
+	}
+	earlier := *resp
+	return func() { abandon(&earlier) }
+}
+
+// abandon sends the results before the present call, so that a new process makes that call again. It does not return. Its
+// caller must hold callMu.
+func abandon(resp *protocol.Response) {
+	if len(resp.Results) == 0 {
+		os.Exit(exitProtocol)
+	}
+	earlier := &protocol.Response{Number: resp.Number, Type: resp.Type, Results: resp.Results, Spent: true}
+	worker.send(protocol.FrameResponse, earlier.Append)
+	time.Sleep(1<<63 - 1) // until the worker ends the process
+}
+
+// checkFolder reports whether the private folder may have changed during a call. It abandons the call if a goroutine of an
+// earlier one may be the cause.
+func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
+	if onlyComputes && !last || !s.folders.changed() {
+		return false
+	}
+	if task.abandon != nil {
+		worker.callMu.Lock()
+		task.abandon()
+	}
+	return true
+}
+
+// leftBehind reports whether the process must end after a call. dirty is the result of checkFolder, and last is true at
+// the end of a request.
+func (s *server) leftBehind(dirty, last bool) bool {
+	s.calls++
+	switch {
+	case dirty && s.files.fragile, s.temp.needNewProcess():
+		return true
+	case last && !s.isInJob && s.objects == nil: // the next task may have nothing to do with this one
+		return s.goroutines.remain() || s.files.remain()
+	}
+	s.goroutines.update(dirty || last && s.forOneCall)
+	switch {
+	case s.goroutines.leak(), (last || s.calls%filesInterval == 0) && s.files.leak():
+		return true
+	case dirty && s.folders != nil && s.goroutines.lingering: // the next call would probably be abandoned
+		return true
+	}
+	return dirty && s.files.holdsWritten(s.prepared)
+}

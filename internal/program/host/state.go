@@ -1,0 +1,308 @@
+package host
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/changes"
+	"farm/internal/base/wire/frame"
+	"farm/internal/engine/typeinfo/packages"
+	"farm/internal/program/protocol"
+	"farm/internal/value"
+)
+
+// state is the receiver of the methods in one namespace, with the stored form of its fields. The worker knows which units it has.
+type state struct {
+	*value.Receiver
+	gauge   *gcpace.Gauge         // of the process; can be nil
+	units   map[string]value.Unit // by their first names
+	adopted []string              // schema.Binding.New
+	bound   int                   // number of types in the last schema
+	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
+	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
+
+	isDeployed bool
+
+	instances []string // schema.Binding.Instances, for which Receiver is made
+	// replan returns the sample of the receiver for other instances.
+	replan func(instances []string) (*value.Receiver, error)
+
+	converted map[string]unitHash // by first names; nil after a decoding and during a call
+
+	servesReads bool         // the receiver has the caches of the reads, see switchCaches
+	otherCaches value.Caches // those of the other side
+}
+
+// newReceiver plans the type of a receiver.
+func newReceiver(receiver reflect.Type, valueBytes int) (*value.Receiver, error) {
+	r, err := value.NewReceiver(receiver, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), value.CodecLimits{MaxBytes: valueBytes})
+	if err != nil {
+		return nil, explainField(receiver, err)
+	}
+	registerGlobals(r, isQuiet())
+	return r, nil
+}
+
+// reportWhole tells the worker about a slow step.
+func reportWhole(w changes.Whole) {
+	if worker != nil {
+		worker.send(protocol.FrameWhole, w.Append)
+	}
+}
+
+// registerGlobals tells the codec about the package-level variables. Unless the process is quiet, a goroutine could change
+// them, so only their first pointers count.
+func registerGlobals(r *value.Receiver, quiet bool) {
+	for name, pointer := range globals {
+		if !strings.Contains(name, ".") {
+			r.RefuseGlobal(name, pointer)
+		}
+	}
+	if !quiet {
+		for _, name := range slices.Sorted(maps.Keys(globals)) {
+			r.WatchGlobal(name, globals[name], false)
+		}
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(watched)) {
+		r.WatchGlobal(name, watched[name], true)
+	}
+}
+
+// explainField words an error of the codec for the author of a struct.
+func explainField(receiver reflect.Type, err error) error {
+	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+		const remedy = "store plain data, or wrap it in a struct that has the methods MarshalBinary and UnmarshalBinary, in a field with " +
+			"the tag `farm:\"binary\"`. Only a cache that your code rebuilds can have the tag `farm:\"-\"`, which discards the value"
+		return fmt.Errorf("%s.%s%s cannot be kept: it is %s: %s", receiver.Name(), e.Variable, e.Path, e.Reason, remedy)
+	}
+	remedy := "divide the data among more namespaces"
+	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
+		remedy += "; a slice counts with its capacity, which slices.Clip reduces"
+	}
+	return fmt.Errorf("a field of %s cannot be kept: %w: %s", receiver.Name(), err, remedy)
+}
+
+// load gives the fields the values of the namespace. After an error the process must end.
+func (s *state) load(m *protocol.Method) error {
+	s.beginMeasuring()
+	stale := map[string]bool{}
+	switch {
+	case s.failed:
+		for _, root := range s.doubtfulRoots() {
+			stale[root.Name] = true
+		}
+	case s.exposed:
+		for _, name := range s.alteredFields() {
+			stale[name] = true
+			warnOfAlteration(s.Pointer.Type().Elem().Name() + "." + name)
+		}
+	}
+	if !m.Current {
+		instances := s.bind()
+		for s.receive(stale, m.Object == 0) {
+		}
+		if err := s.useInstances(instances, stale); err != nil {
+			return err
+		}
+	}
+	if len(stale) == 0 && !s.failed {
+		return nil
+	}
+	if err := s.decode(stale); err != nil {
+		return err
+	}
+	// The warnings can explain why the call fails. Each appears once, so a read, whose output nobody keeps, leaves them alone.
+	if !m.Read {
+		s.printWarnings()
+	}
+	return nil
+}
+
+// useInstances plans the receiver again if the namespace keeps other generic types than before. All fields are then stale.
+func (s *state) useInstances(instances []string, stale map[string]bool) error {
+	if slices.Equal(instances, s.instances) {
+		return nil
+	}
+	sample, err := s.replan(instances)
+	if err != nil {
+		return err
+	}
+	r := sample.At(s.Pointer) // the caller of the method has this address
+	r.Tracker.Notes = s.Tracker.Notes
+	s.Receiver, s.instances, s.bound = r, instances, len(r.Schema().Types)
+	for _, root := range s.Roots {
+		stale[root.Name] = true
+	}
+	return nil
+}
+
+// doubtfulRoots returns the fields of which the tracker cannot tell that they equal their units. It follows only large fields.
+func (s *state) doubtfulRoots() []value.Root {
+	unchanged := s.Tracker.Unchanged(s.Codec, s.Roots)
+	return slices.DeleteFunc(slices.Clone(s.Roots), func(root value.Root) bool { return slices.Contains(unchanged, root.Name) })
+}
+
+// alteredFields returns the fields that differ from their units. The last call must have stored them, or have been a read.
+func (s *state) alteredFields() (names []string) {
+	s.gauge.BeforeStoring()
+	roots := s.doubtfulRoots()
+	units, _ := s.Codec.Encode(roots) // after an error, no field has a unit that vouches for it
+	for _, root := range roots {
+		i := slices.IndexFunc(units, func(u value.Unit) bool { return slices.Contains(u.Names, root.Name) })
+		if i < 0 || !s.isAsLoaded(units[i]) {
+			names = append(names, root.Name)
+		}
+	}
+	return names
+}
+
+// forgetOutlines makes the next store encode all fields.
+func (s *state) forgetOutlines() {
+	for _, root := range s.Roots {
+		s.Tracker.Forget(root.Name)
+	}
+}
+
+// hasUnit reports whether a unit is the stored one.
+func (s *state) hasUnit(u value.Unit) bool {
+	stored := s.units[u.Names[0]]
+	return slices.Equal(stored.Names, u.Names) && bytes.Equal(stored.Data, u.Data)
+}
+
+// bind lets the worker declare the fields in the namespace. The worker ends the process if that fails.
+// It returns schema.Binding.Instances.
+func (s *state) bind() (instances []string) {
+	description := s.Schema()
+	description.Guarded = !s.isDeployed
+	text, _ := json.Marshal(description) // it has only strings
+	worker.callMu.Lock()
+	defer worker.callMu.Unlock()
+	reply, err := worker.call(protocol.FrameBind, func(b []byte) []byte { return append(b, text...) })
+	if err != nil {
+		lost(err)
+	}
+	r := wire.NewReader(reply)
+	s.adopted, s.bound = frame.ReadStrings(r), len(description.Types)
+	if len(r.Rest()) > 0 {
+		instances = frame.ReadStrings(r)
+	}
+	return instances
+}
+
+// receive takes the next changed field from the worker, and reports whether there was one. It marks the fields of the
+// old and of the new unit as stale. mustAsk is false if the worker sends the fields by itself.
+func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
+	worker.callMu.Lock()
+	defer worker.callMu.Unlock()
+	if mustAsk {
+		worker.send(protocol.FrameLoad, emptyBody)
+	}
+	reply, err := worker.reply()
+	if err == nil && len(reply) == 0 {
+		return false
+	}
+	f, err := protocol.ReadField(reply)
+	if err != nil {
+		lost(err)
+	}
+	for _, name := range slices.Concat([]string{f.Name}, s.units[f.Name].Names, f.Unit) {
+		stale[name] = true
+		s.Tracker.Forget(name)
+	}
+	delete(s.units, f.Name)
+	if len(f.Unit) > 0 {
+		s.units[f.Name] = value.Unit{Names: f.Unit, Data: make([]byte, f.Size)}
+		if _, err := io.ReadFull(worker.in, s.units[f.Name].Data); err != nil {
+			lost(err)
+		}
+	}
+	return true
+}
+
+// decode sets the stale fields from their units. It empties all caches, because these can depend on any field.
+func (s *state) decode(stale map[string]bool) error {
+	s.converted, s.otherCaches = nil, nil
+	var units []value.Unit
+	for _, root := range s.Roots {
+		if !stale[root.Name] {
+			continue
+		}
+		s.Tracker.Forget(root.Name)
+		root.Value.SetZero()
+		if u, isOwner := s.units[root.Name]; isOwner {
+			units = append(units, u)
+		}
+	}
+	s.TakeCaches()
+	for _, u := range units {
+		s.gauge.BeforeLoading(len(u.Data))
+		began := time.Now()
+		if err := s.Decode(u, slices.Contains(s.adopted, u.Names[0])); err != nil {
+			const remedy = "keep the old field beside a new one, or discard its value with the type struct{} and the tag `farm:\"-\"`, " +
+				"or convert the variable in a cell"
+			return fmt.Errorf("the stored value of %s does not fit %s: %w; %s", strings.Join(u.Names, ", "), s.Pointer.Type().Elem().Name(), err, remedy)
+		}
+		s.Tracker.Notes.Decoded(u.Names[0], len(u.Data), began)
+	}
+	return nil
+}
+
+// store sends the changed fields to the worker. After an error it has sent nothing.
+func (s *state) store() error {
+	s.gauge.BeforeStoring()
+	if err := s.Tracker.Encode(s.Codec, s.Roots, s.storeUnit); err != nil {
+		return explainField(s.Pointer.Type().Elem(), err)
+	}
+	if len(s.Schema().Types) > s.bound {
+		s.bind()
+	}
+	s.converted = noConversions
+	s.printWarnings()
+	return nil
+}
+
+// printWarnings prints the new warnings about the fields.
+func (s *state) printWarnings() {
+	for _, text := range s.TakeWarnings() {
+		fmt.Fprintln(os.Stderr, "warning:", text)
+	}
+}
+
+// storeUnit sends a unit if it has changed. See value.Tracker.Encode.
+func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
+	change := protocol.Change{Unit: u.Names, Patch: patch}
+	switch {
+	case len(patch) > 0:
+		u.Data = patch.Overwrite(slices.Grow(u.Data, max(patch.Growth(), 0)))
+		if patch.NewBytes() >= len(u.Data)/2 { // a whole unit travels without a copy
+			change.Patch, change.Data = nil, u.Data
+		}
+	case s.hasUnit(u):
+		return s.units[u.Names[0]].Data
+	default:
+		change.Data = u.Data
+	}
+	s.otherCaches = nil
+	for _, name := range u.Names {
+		delete(s.units, name)
+	}
+	s.units[u.Names[0]] = u
+	if len(change.Data) > frame.MaxKeptBuffer {
+		worker.sendGathered(protocol.FrameStore, change.Gather)
+	} else {
+		worker.sendSoon(protocol.FrameStore, change.Append)
+	}
+	return u.Data
+}

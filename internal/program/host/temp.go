@@ -1,0 +1,90 @@
+package host
+
+import (
+	"os"
+	"slices"
+	"time"
+
+	"farm/internal/program/protocol"
+)
+
+// No call finds the files of earlier calls in TMPDIR or HOME. But the program may still need those files, for example for a
+// cache that it has filled once. Only a new process is right in both cases, so the process ends after a call that leaves files there.
+
+// watchedFolder notices the entries that calls add to a folder.
+type watchedFolder struct {
+	path    string
+	file    *os.File // nil if the folder cannot be opened
+	fd      int
+	stamp   stamp
+	initial []string
+	counts  func(name string) bool
+}
+
+func watchFolder(path string, counts func(name string) bool) watchedFolder {
+	w := watchedFolder{path: path, counts: counts}
+	file, err := os.Open(path)
+	if err != nil {
+		return w
+	}
+	w.file, w.fd = file, int(file.Fd())
+	w.initial, _ = w.names() // hasNews gets the same error
+	if backdate(path) == nil {
+		w.stamp = stampOfOpen(w.fd)
+	}
+	return w
+}
+
+// names returns the sorted names of the entries that count.
+func (w *watchedFolder) names() ([]string, error) {
+	entries, err := os.ReadDir(w.path)
+	var names []string
+	for _, e := range entries {
+		if w.counts(e.Name()) {
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+// hasNews reports whether the folder has other entries than at first, or whether that is unknown.
+func (w *watchedFolder) hasNews() bool {
+	if w.file != nil && stampOfOpen(w.fd) == w.stamp {
+		return false
+	}
+	names, err := w.names()
+	return err != nil || !slices.Equal(names, w.initial)
+}
+
+// tempFolders is what the process knows about TMPDIR and HOME.
+type tempFolders struct{ temp, home watchedFolder }
+
+func anyName(string) bool { return true }
+
+func newTempFolders() tempFolders {
+	if onlyComputes {
+		return tempFolders{}
+	}
+	isNoCache := func(name string) bool { return !protocol.IsCache(name) }
+	return tempFolders{temp: watchFolder(temp, anyName), home: watchFolder(userHome, isNoCache)}
+}
+
+// hasNews reports whether a call has left files that the next call must not find.
+func (t *tempFolders) hasNews() bool { return !onlyComputes && (t.temp.hasNews() || t.home.hasNews()) }
+
+// needNewProcess is hasNews, and tells the worker about such files.
+func (t *tempFolders) needNewProcess() bool {
+	hasFiles := t.hasNews()
+	if hasFiles {
+		worker.send(protocol.FrameTemp, func(b []byte) []byte { return append(b, protocol.TempEndsProcess) })
+	}
+	return hasFiles
+}
+
+// backdate gives a folder an earlier time if its time is so recent that a change right now might leave it as it is.
+func backdate(folder string) error {
+	if time.Since(time.Unix(0, stampOf(folder).modified)).Abs() >= clockStep {
+		return nil
+	}
+	return os.Chtimes(folder, time.Time{}, time.Now().Add(-time.Hour))
+}

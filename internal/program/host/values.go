@@ -1,0 +1,310 @@
+package host
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"farm/internal/base/text/directjson"
+	"farm/internal/base/text/plainjson"
+	"farm/internal/base/userpackage"
+	"farm/internal/base/wire/exact"
+	"farm/internal/program/protocol"
+	"farm/internal/value"
+)
+
+// This file converts inputs and results by the rules of cells, which package live has.
+
+// badValue begins the error for an input that does not fit, as namespace.ErrBadValue does.
+const badValue = "namespace: value does not fit"
+
+// deepJSON is a size in bytes up to which JSON cannot be nested too deeply for its readers.
+const deepJSON = 2000
+
+var errorType = reflect.TypeFor[error]()
+
+// caller calls one function.
+type caller struct {
+	function reflect.Value
+	all      []reflect.Value // variables for the arguments
+	args     []reflect.Value // those that an input sets: all but a receiver and a first context
+	context  reflect.Value   // the variable for that context, if there is one
+	methods  []bool          // for each of them: methods of its type read JSON
+	values   int             // results without a final error
+	options  value.ReadOptions
+	forFold  bool
+	exact    []byte // for the next call, as in protocol.Request
+
+	checksKeys    bool // see checkKeys
+	returnedError bool // the last call has returned an error
+
+	encodeResult  func(reflect.Value) protocol.Result // can be nil
+	directArgs    *directjson.Arguments               // can be nil
+	directResults *directjson.Results                 // can be nil
+}
+
+func newCaller(req *protocol.Request) (*caller, error) {
+	function, ok := functions[req.Call]
+	if !ok {
+		return nil, fmt.Errorf("%.100s is not a function of the program: call a top-level function without type parameters", req.Call)
+	}
+	return callerOf(reflect.ValueOf(function), nil, req)
+}
+
+// callerOf returns the caller of a function whose first arguments are given.
+func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Request) (*caller, error) {
+	c := &caller{function: function, options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold, checksKeys: !isBatchOfMap(req)}
+	t := c.function.Type()
+	for in := range t.Ins() {
+		c.all = append(c.all, reflect.New(in).Elem())
+	}
+	c.args = c.all[copy(c.all, given):]
+	if len(c.args) > 0 && c.args[0].Type() == contextType {
+		c.context, c.args = c.args[0], c.args[1:]
+	}
+	for _, arg := range c.args {
+		c.methods = append(c.methods, value.HasUnmarshaler(arg.Type()))
+	}
+	c.values = t.NumOut()
+	if c.values > 0 && isError(t.Out(c.values-1)) {
+		c.values--
+	}
+	if c.forFold && c.values == 1 {
+		if other := unknownToFold(t.Out(0), map[reflect.Type]bool{}); other != nil {
+			return nil, fmt.Errorf("the fold would not recognise the type %v in the results of %s: declare a named type for its type argument", other, req.Call)
+		}
+	}
+	c.directArgs = directjson.NewArguments(c.args)
+	if c.values == 1 {
+		c.directResults = directjson.NewResults(t.Out(0), c.forFold)
+	}
+	return c, nil
+}
+
+// isError reports whether t is an error that can be nil, such as error or *MyError.
+func isError(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Interface, reflect.Pointer, reflect.Slice, reflect.Map, reflect.Func, reflect.Chan:
+		return t == errorType || t.Implements(errorType)
+	default:
+		return false
+	}
+}
+
+// unknownToFold returns a type in t that may have another name in a cell, or nil. The fold would then read the JSON of
+// a result, which can lack something.
+func unknownToFold(t reflect.Type, seen map[reflect.Type]bool) (found reflect.Type) {
+	if seen[t] {
+		return nil
+	}
+	seen[t] = true
+	switch k := t.Kind(); {
+	case userpackage.Differs(t.Name()):
+		return t
+	case k == reflect.Map:
+		return cmp.Or(unknownToFold(t.Key(), seen), unknownToFold(t.Elem(), seen))
+	case k == reflect.Pointer, k == reflect.Slice, k == reflect.Array:
+		return unknownToFold(t.Elem(), seen)
+	case k == reflect.Struct:
+		for f := range t.Fields() {
+			found = cmp.Or(found, unknownToFold(f.Type, seen))
+		}
+	}
+	return found
+}
+
+// resultType returns the type of the results for a fold, if it consists of predeclared types and is no interface.
+func (c *caller) resultType() string {
+	if !c.forFold || c.values != 1 {
+		return ""
+	}
+	t := c.function.Type().Out(0)
+	if t.Kind() == reflect.Interface || !predeclared(t) {
+		return ""
+	}
+	return strings.ReplaceAll(t.String(), "interface {}", "any")
+}
+
+func predeclared(t reflect.Type) bool {
+	switch k := t.Kind(); {
+	case t.PkgPath() != "":
+		return false
+	case k == reflect.Interface:
+		return t.NumMethod() == 0
+	case k == reflect.Map:
+		return predeclared(t.Key()) && predeclared(t.Elem())
+	case k == reflect.Slice, k == reflect.Array:
+		return predeclared(t.Elem())
+	}
+	return t.Name() != ""
+}
+
+// call calls the function for an input.
+func (c *caller) call(input []byte) protocol.Result {
+	if err := c.setArgs(input); err != nil {
+		return protocol.Result{Error: clip(badValue + ": " + err.Error())}
+	}
+	for x := range exact.Targets(c.exact, c.args) {
+		decoded := reflect.New(x.Value.Type()).Elem()
+		to := value.Root{Name: "result", Value: decoded}
+		if value.Decode(x.Unit, []value.Root{to}, value.CodecLimits{}) != nil {
+			if !value.SharesUnexported(x.Unit, to) { // another type keeps its JSON
+				continue
+			}
+			if err := value.Argument.Decode(value.Codec{}, x.Unit, 0, to); err != nil {
+				return protocol.Result{Error: clip(badValue + ": " + err.Error())}
+			}
+		}
+		x.Value.Set(decoded)
+	}
+	return c.invoke()
+}
+
+// invoke calls the function with the arguments that are set.
+func (c *caller) invoke() protocol.Result {
+	announceContext(c.context.IsValid())
+	if c.context.IsValid() {
+		ctx, end := callContext()
+		defer end()
+		c.context.Set(reflect.ValueOf(ctx))
+	}
+	var out []reflect.Value
+	if c.function.Type().IsVariadic() {
+		out = c.function.CallSlice(c.all)
+	} else {
+		out = c.function.Call(c.all)
+	}
+	c.returnedError = len(out) > c.values && !out[c.values].IsNil()
+	if c.returnedError {
+		// fmt survives a nil pointer in the interface.
+		return protocol.Result{Error: clip(cmp.Or(fmt.Sprintf("%s", out[c.values].Interface()), "the function returned an error without a text"))}
+	}
+	switch c.values {
+	case 0:
+		return protocol.Result{JSON: []byte("null")}
+	case 1:
+		if c.encodeResult != nil {
+			return c.encodeResult(out[0])
+		}
+		if j := c.directResults.JSON(out[0]); j != nil {
+			return protocol.Result{JSON: j}
+		}
+		return encode(out[0], c.forFold)
+	}
+	list := make([][]byte, c.values)
+	for i := range list {
+		r := encode(out[i], false)
+		list[i] = r.JSON
+		if r.JSON == nil {
+			return r
+		}
+	}
+	return limited(fmt.Appendf(nil, "[%s]", bytes.Join(list, []byte(","))), nil)
+}
+
+// setArgs decodes one value for a single parameter, or an array for several.
+func (c *caller) setArgs(input []byte) error {
+	if c.directArgs.Set(input) {
+		return nil
+	}
+	switch len(c.args) {
+	case 0:
+		return nil
+	case 1:
+		return c.setArg(0, input)
+	}
+	var list []json.RawMessage
+	if err := json.Unmarshal(input, &list); err != nil {
+		return fmt.Errorf("the input must be a JSON array with %d arguments: %w", len(c.args), err)
+	}
+	if len(list) != len(c.args) {
+		return fmt.Errorf("the input has %d arguments, but the function has %d parameters", len(list), len(c.args))
+	}
+	for i, j := range list {
+		if err := c.setArg(i, j); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *caller) setArg(i int, j []byte) (err error) {
+	c.args[i].SetZero()
+	if c.methods[i] {
+		err = c.options.DecodeWithMethods(c.args[i], j)
+	} else {
+		err = c.options.DecodeJSON(nil, c.args[i], j)
+	}
+	if err == nil {
+		err = c.checkKeys(c.args[i].Type(), j)
+	}
+	if err != nil {
+		return fmt.Errorf("argument %d: %w", i, err)
+	}
+	return nil
+}
+
+// encode encodes a result. A fold gets the exact value also if its JSON lacks something.
+func encode(v reflect.Value, forFold bool) protocol.Result {
+	if j, ok := value.MarshalBasic(nil, v, protocol.MaxResult); ok {
+		return protocol.Result{JSON: j}
+	}
+	r := limited(marshal(v))
+	if !forFold {
+		if err := plainjson.CheckResult(v, r.JSON); err != nil {
+			return protocol.Result{Error: clip(err.Error())}
+		}
+		return r
+	}
+	variable := reflect.New(v.Type()).Elem()
+	variable.Set(v)
+	units, err := value.Encode([]value.Root{{Name: "result", Value: variable}}, value.CodecLimits{MaxBytes: protocol.MaxResult})
+	if e, ok := errors.AsType[*value.LimitError](err); ok {
+		return protocol.Result{Missing: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}
+	}
+	if err != nil {
+		return protocol.Result{Error: clip("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
+	}
+	j, exact, _ := value.MarshalExact(units[0].Data, 0, value.MarshalOptions{MaxBytes: protocol.MaxResult})
+	if !exact || !bytes.Equal(j, r.JSON) || value.HasUnmarshaler(v.Type()) { // methods of the types can write and read other JSON
+		r.Encoded = units[0].Data
+	}
+	return r
+}
+
+// withoutCellAdvice replaces the advice in an error of the codec, which is meant for the variables of cells.
+func withoutCellAdvice(err error) error {
+	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+		return fmt.Errorf("%s%s is %s: use plain data, with concrete types instead of interfaces", e.Variable, e.Path, e.Reason)
+	}
+	return err
+}
+
+// marshal returns the JSON of a value, with the notation of package value for what encoding/json refuses or loses.
+func marshal(v reflect.Value) ([]byte, error) {
+	x := v.Interface()
+	if v.Type() == errorType && x != nil {
+		x = fmt.Sprintf("%s", x)
+	}
+	j, err := plainjson.Marshal(x) // much faster
+	isTooDeep := func() bool { return len(j) > deepJSON && len(j) <= protocol.MaxResult && !json.Valid(j) }
+	if err == nil && !plainjson.MayDiffer(x, j) && !isTooDeep() {
+		return j, nil
+	}
+	return value.MarshalResult(x, protocol.MaxResult)
+}
+
+// limited returns the result for the JSON of a value, or for the reason why there is none.
+func limited(j []byte, err error) protocol.Result {
+	if _, large := errors.AsType[*value.LimitError](err); large || len(j) > protocol.MaxResult {
+		err = fmt.Errorf("the JSON of the value has more than %d bytes", protocol.MaxResult)
+	}
+	if err != nil {
+		return protocol.Result{Missing: clip(err.Error())}
+	}
+	return protocol.Result{JSON: j}
+}

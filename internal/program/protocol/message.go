@@ -1,0 +1,43 @@
+package protocol
+
+import "farm/internal/base/wire"
+
+// Envelope has the fields of a message that farm.Task lacks. They are part of the same JSON object.
+type Envelope struct {
+	// Timer is the name of a named timer. It needs Method.MayTie, like IsReply.
+	Timer string `json:",omitempty"`
+	// IsReply makes the message the reply to the one after which it runs.
+	IsReply bool `json:",omitempty"`
+	// Misfit is the reason why the method of this program could not take the arguments.
+	Misfit string `json:",omitempty"`
+}
+
+// RequestEnd is as in package api. Request.After has the result.
+type RequestEnd struct {
+	Request    string // empty unless the call is a reply
+	Error      string
+	Unanswered bool
+}
+
+// tiesMark begins the fields of a method for requests and replies. An earlier program ignores them.
+const tiesMark = 8
+
+func (m *Method) appendTies(b []byte) []byte {
+	if m == nil || !m.MayTie {
+		return b
+	}
+	b = wire.AppendBool(append(b, tiesMark), m.IsRequest)
+	b = wire.AppendString(wire.AppendString(b, m.RepliesTo.Request), m.RepliesTo.Error)
+	return wire.AppendBool(b, m.RepliesTo.Unanswered)
+}
+
+func (m *Method) readTies(in *wire.Reader) {
+	if m == nil || !skipMark(in, tiesMark) {
+		return
+	}
+	m.MayTie, m.IsRequest = true, in.Bool()
+	m.RepliesTo = RequestEnd{Request: in.String(), Error: in.String(), Unanswered: in.Bool()}
+}
+
+// Answers reports whether the worker reads Response.Answer.
+func (m *Method) Answers() bool { return m.Object != 0 || m.IsRequest }

@@ -1,0 +1,74 @@
+//go:build linux && (amd64 || arm64)
+
+package confine
+
+import (
+	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/restrict"
+)
+
+// adjustment is a system call that changes another process.
+type adjustment struct {
+	call uint32
+	pid  uint32      // index of the argument with the process
+	only []condition // without these, the call names a group or all processes of a user
+}
+
+var adjustments = []adjustment{
+	{unix.SYS_PRLIMIT64, 0, nil}, {unix.SYS_SCHED_SETAFFINITY, 0, nil}, {unix.SYS_SCHED_SETSCHEDULER, 0, nil},
+	{unix.SYS_SCHED_SETPARAM, 0, nil}, {unix.SYS_SCHED_SETATTR, 0, nil},
+	{unix.SYS_SETPRIORITY, 1, []condition{arg(0).is(unix.PRIO_PROCESS)}},
+	{unix.SYS_IOPRIO_SET, 1, []condition{arg(0).is(1)}}, // IOPRIO_WHO_PROCESS
+}
+
+// commandFilter returns a filter that permits all calls except those that would get around Landlock.
+func commandFilter(landlock int) filter {
+	f := newFilter()
+	if landlock < truncateLandlock {
+		f.guardTruncation()
+	}
+	if landlock < signalLandlock {
+		f.askForSignals(uint32(unix.Getpgrp()))
+	}
+	f.askFor(changes)
+	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(2).is(0), arg(2).upperHalf().is(0)) // reads a limit
+	for _, a := range adjustments {
+		f.answerIf(allow, a.call, append([]condition{arg(a.pid).is(0)}, a.only...)...)
+		f.answerIf(ask, a.call, a.only...)
+		f.answer(fail(unix.EPERM), a.call)
+	}
+	f.askFor(attributeChanges)
+	// Tools use the older calls instead.
+	f.answer(fail(unix.ENOSYS), unix.SYS_SETXATTRAT, unix.SYS_REMOVEXATTRAT)
+	f.answer(fail(unix.ENOSYS), unix.SYS_IO_URING_SETUP) // its operations pass no filter
+	return f.otherwise(allow)
+}
+
+// EnterSupervision confines the calling thread and all that it starts. They lose all capabilities, and can inspect only each
+// other. If the kernel can ensure it, they can also signal only each other. maxLandlock is as in ProgramRules.
+func EnterSupervision(maxLandlock int) error {
+	version, err := needLandlock(maxLandlock)
+	if err != nil {
+		return err
+	}
+	// Every set of rules forbids moves between folders unless it permits them.
+	rules, err := newScopedRuleset(landlockFS2, version)
+	if err != nil {
+		return err
+	}
+	defer rules.Close()
+	if err := rules.AllowAll(landlockFS2, "/"); err != nil {
+		return err
+	}
+	return rules.EnterUnprivileged()
+}
+
+// newScopedRuleset returns a set that takes away these rights and signals to strangers, as far as the version can.
+func newScopedRuleset(rights uint64, version int) (*restrict.Ruleset, error) {
+	denied := restrict.Rights{Files: rights & allRights(version).Files}
+	if version >= signalLandlock {
+		denied.Scopes = unix.LANDLOCK_SCOPE_SIGNAL
+	}
+	return restrict.NewRuleset(denied)
+}

@@ -1,0 +1,124 @@
+package confine
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/threadstack"
+)
+
+const (
+	maxFiles = 64 // maximum number of open descriptors in a child
+	// processorBytes is the memory that a child gets for each processor, in addition to that of its
+	// work: the stack of a thread, and what the runtime keeps for the thread and the processor.
+	processorBytes = threadstack.Bytes + 768<<10
+)
+
+// ChildAttr returns attributes that give a child its own session and process group, and
+// kill it when the thread that started it ends.
+func ChildAttr() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+}
+
+// Thread contains the resources of the thread that starts children. The thread opens
+// them before it is confined.
+type Thread struct{ descriptors *os.File }
+
+// EnterThread confines the calling thread and all children that it starts. They cannot
+// gain privileges, and can open only the files that are necessary to start the program.
+// Children inherit this from the kernel before they run any code. The thread cannot be used
+// for anything else afterwards.
+//
+// After an error, the confinement is incomplete, but the result is usable.
+func EnterThread(program string) (*Thread, error) {
+	s := &Thread{}
+	s.descriptors, _ = os.Open("/proc/self/fd") // opened now, because the confined thread cannot open it later
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		return s, fmt.Errorf("no_new_privs: %w", err)
+	}
+	return s, landlock(program)
+}
+
+// Close releases the resources. The thread stays confined.
+func (s *Thread) Close() { _ = s.descriptors.Close() }
+
+// LastInherited returns the highest descriptor that a child would inherit, at least
+// last. Files that Go opens are closed in children, but descriptors that this process
+// got from its parent are not.
+func (s *Thread) LastInherited(last int) int {
+	if _, err := s.descriptors.Seek(0, io.SeekStart); err != nil {
+		return last
+	}
+	names, _ := s.descriptors.Readdirnames(-1)
+	for _, name := range names {
+		fd, err := strconv.Atoi(name)
+		if err != nil || fd <= last {
+			continue
+		}
+		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); err == nil && flags&unix.FD_CLOEXEC == 0 {
+			last = fd
+		}
+	}
+	return last
+}
+
+// Self restricts this process further than EnterThread did. A child calls it once, before
+// it runs foreign code. memory is its limit in bytes, which the parent can raise up to ceiling with SetDataLimit. Self
+// returns the measures that the system denied, as "name: reason". The others are in force.
+//
+// Go reserves much more address space than it uses. So memory is limited by RLIMIT_DATA,
+// which counts only private writable pages. RLIMIT_NPROC is not useful, because it counts
+// all processes of the user, including the node. Instead, the seccomp filter forbids new
+// processes.
+func Self(memory, ceiling int64) (denied []string) {
+	data := DataLimit(memory, runtime.GOMAXPROCS(0))
+	var inherited unix.Rlimit
+	_ = unix.Getrlimit(unix.RLIMIT_DATA, &inherited) // after an error, the limit cannot rise
+	for _, l := range []struct {
+		name     string
+		which    int
+		cur, max uint64
+	}{
+		{"data", unix.RLIMIT_DATA, data, max(data, min(DataLimit(ceiling, runtime.NumCPU()), inherited.Max))},
+		{"core", unix.RLIMIT_CORE, 0, 0},
+		{"nofile", unix.RLIMIT_NOFILE, maxFiles, maxFiles},
+		{"fsize", unix.RLIMIT_FSIZE, 0, 0},
+	} {
+		if err := unix.Setrlimit(l.which, &unix.Rlimit{Cur: l.cur, Max: l.max}); err != nil {
+			denied = append(denied, fmt.Sprintf("rlimit %s: %v", l.name, err))
+		}
+	}
+	if on, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0); err != nil || on != 1 {
+		denied = append(denied, "no_new_privs: not set")
+	}
+	if !landlocked() {
+		denied = append(denied, "landlock: files can be opened")
+	}
+	if err := installFilter(); err != nil {
+		denied = append(denied, err.Error())
+	}
+	return denied
+}
+
+// DataLimit returns the bytes that a child with this memory and these processors can map. The kernel refuses
+// mappings only after the child has exceeded them, if it had reserved the addresses before, as Go does for its heap.
+func DataLimit(memory int64, processors int) uint64 {
+	return uint64(memory) + uint64(processors)*processorBytes
+}
+
+// SetDataLimit changes the limit of a child that has called Self, but not beyond its ceiling. It needs no
+// privileges. The child keeps the memory that it has mapped, even above the limit.
+func SetDataLimit(p *os.Process, bytes uint64) error {
+	var l unix.Rlimit
+	if err := unix.Prlimit(p.Pid, unix.RLIMIT_DATA, nil, &l); err != nil {
+		return err
+	}
+	l.Cur = min(bytes, l.Max)
+	return unix.Prlimit(p.Pid, unix.RLIMIT_DATA, &l, nil)
+}

@@ -1,0 +1,60 @@
+//go:build linux && (amd64 || arm64) && !portable
+
+package sandbox
+
+import (
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/procfs"
+)
+
+// deletedSuffix ends the path of a file without a name.
+const deletedSuffix = " (deleted)"
+
+// deletedFiles has the bytes on the disk of files without a name, by their inodes.
+type deletedFiles map[uint64]int64
+
+// addOpen adds the deleted files of the folders that a process has open.
+func (d deletedFiles) addOpen(pid int, folders []string) {
+	for _, fd := range procfs.Numbers(procfs.Path(pid, "fd")) {
+		var st unix.Stat_t
+		link := procfs.Path(pid, "fd/"+strconv.Itoa(fd))
+		path, err := os.Readlink(link)
+		// The kernel cannot show a very long path.
+		if (err != nil || strings.HasSuffix(path, deletedSuffix) && withinAny(path, folders)) && unix.Stat(link, &st) == nil && st.Nlink == 0 {
+			d[st.Ino] = st.Blocks * 512
+		}
+	}
+}
+
+// addMapped adds the deleted files of the folders that a process has only mapped. Without privileges their size is
+// unknown, so each one counts with at least the assumed size.
+func (d deletedFiles) addMapped(pid int, folders []string, assumed int64) {
+	maps, _ := os.ReadFile(procfs.Path(pid, "maps"))
+	for line := range strings.Lines(string(maps)) {
+		// addresses, permissions, offset, device, inode, path
+		before, path, _ := strings.Cut(line, " /")
+		words := strings.Fields(before)
+		if len(words) != 5 || !strings.HasSuffix(path, deletedSuffix+"\n") || !withinAny("/"+strings.ReplaceAll(path, `\012`, "\n"), folders) {
+			continue
+		}
+		from, to, _ := strings.Cut(words[0], "-")
+		start, _ := strconv.ParseInt(from, 16, 64)
+		end, _ := strconv.ParseInt(to, 16, 64)
+		inode, _ := strconv.ParseUint(words[4], 10, 64)
+		if _, known := d[inode]; !known {
+			d[inode] = max(end-start, assumed)
+		}
+	}
+}
+
+func (d deletedFiles) total() (sum int64) {
+	for _, size := range d {
+		sum += size
+	}
+	return sum
+}

@@ -1,0 +1,166 @@
+package sandbox
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"unicode"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/confine"
+)
+
+// This file tells users where the sandbox has changed what a command does. The broker knows its own answers. But the
+// kernel reports a denial of Landlock only to the command, so the only trace of that is the command's message.
+
+// deviationTexts describes the bits of confine.Deviations that always matter.
+var deviationTexts = []struct {
+	deviation confine.Deviations
+	text      string
+}{
+	{confine.RefusedChange, "the sandbox has refused to change the mode, owner, times or attributes of a hidden or read-only file"},
+	{confine.RefusedOwner, "the sandbox has refused to give a file another owner or group, because it takes root's privileges"},
+	{confine.KeptOwner, "the sandbox has left root as the owner and group of files in the private folder"},
+	{confine.DroppedSetID, "the sandbox has left out the bits setuid and setgid from the mode of a file"},
+	{confine.UnreadCall, "the sandbox has refused to change the mode, owner, times or attributes of a file, because this system does not let it " +
+		"read the call, as with kernel.yama.ptrace_scope 2 or 3: lower that, or start the worker with --no-sandbox"},
+}
+
+// denials are the texts with which tools report the errors that the sandbox causes.
+var denials = []string{
+	syscall.EACCES.Error(), syscall.EPERM.Error(), syscall.EROFS.Error(), syscall.EXDEV.Error(), syscall.EBUSY.Error(), syscall.ENOSYS.Error(),
+	"no new privileges", // sudo
+}
+
+// ownerWords occur in the messages of tools that distrust a file of the user nobody.
+var ownerWords = []string{"owner", "owned", "nobody", "nogroup", "65534"}
+
+const (
+	mayBeCause = "the sandbox may be the cause: "
+	// maxSuspects is the greatest number of words of a message that are examined as paths.
+	maxSuspects = 32
+)
+
+// confinement describes the sandbox of one command.
+type confinement struct {
+	protection
+	access confine.Access
+	dir    string // working directory
+}
+
+// Explain returns a sentence for each way in which the sandbox has, or may have, changed what the command does.
+// messages is the end of its standard error. Wait must have returned, and the command's folders must still exist.
+func (t *Tree) Explain(messages string) (notes []string) {
+	if t.sandbox.Plain {
+		return nil
+	}
+	for _, e := range deviationTexts {
+		if t.last.Deviations&e.deviation != 0 {
+			notes = append(notes, e.text)
+		}
+	}
+	const killedChild = 128 // a shell adds the number of the signal
+	if t.exit.Signal == syscall.SIGSYS || t.exit.Code == killedChild+int(syscall.SIGSYS) {
+		notes = append(notes, mayBeCause+"it runs no 32-bit executables; a worker with --no-sandbox does")
+	}
+	blamesOwner := t.exit.Code != 0 && containsAny(messages, ownerWords)
+	if t.sandbox.hasUserNamespace() && (blamesOwner || t.last.Deviations&confine.OtherOwner != 0) {
+		notes = append(notes, mayBeCause+"other users and groups appear as nobody in it, and files cannot get them; a worker with --no-sandbox keeps them")
+	}
+	line := lastDenial(messages)
+	if line == "" {
+		return notes
+	}
+	if rule := t.sandbox.ruleFor(line); rule != "" {
+		return append(notes, mayBeCause+rule)
+	}
+	if len(notes) > 0 {
+		return notes
+	}
+	return []string{mayBeCause + generalRules()}
+}
+
+// Outdated returns an error if a mount has taken a folder from the command, and the command seems to have missed
+// it. The next command can reach that folder. The arguments and conditions are those of Explain.
+func (t *Tree) Outdated(messages string) error {
+	if t.last.Remounted == "" || t.exit.Code == 0 && lastDenial(messages) == "" {
+		return nil
+	}
+	return fmt.Errorf("the sandbox has denied %s, which was mounted while the command ran", t.last.Remounted)
+}
+
+// lastDenial returns the last line that reports a denial, or "".
+func lastDenial(messages string) string {
+	for _, line := range slices.Backward(strings.Split(messages, "\n")) {
+		if containsAny(line, denials) {
+			return line
+		}
+	}
+	return ""
+}
+
+// containsAny reports whether the output of a tool contains one of the texts, which are in lower case.
+func containsAny(output string, texts []string) bool {
+	lower := strings.ToLower(output)
+	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(lower, text) })
+}
+
+// ruleFor describes the rule for a path that the line mentions, or returns "".
+func (c confinement) ruleFor(line string) string {
+	words := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’:,()", r) })
+	words = words[1:min(len(words), maxSuspects)] // the first one names the tool
+	for _, path := range slices.Backward(words) {
+		if slices.ContainsFunc(denials, func(d string) bool { return slices.Contains(strings.Fields(d), strings.ToLower(path)) }) {
+			continue // as a path, it would be a new entry of the working directory
+		}
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(c.dir, path)
+		}
+		if rule := c.ruleAt(realPath(path)); rule != "" {
+			return rule
+		}
+	}
+	return ""
+}
+
+// ruleAt describes the rule for a real path, or returns "".
+func (c confinement) ruleAt(path string) string {
+	if confine.WithinAny(path, c.access.Own) || confine.WithinAny(path, c.access.Writable) {
+		return ""
+	}
+	for _, hidden := range slices.Concat(c.Hidden, c.CoveredHidden) {
+		if confine.Within(path, hidden) {
+			return "it hides " + hidden + " from commands"
+		}
+	}
+	for _, readOnly := range slices.Concat(c.ReadOnly, c.CoveredReadOnly, c.access.ReadOnly) {
+		if confine.Within(path, readOnly) {
+			return "it keeps " + readOnly + " read-only"
+		}
+	}
+	folder := filepath.Dir(path)
+	for _, way := range confine.Ways(slices.Concat(c.access.ReadOnly, c.ReadOnly, c.Hidden)) {
+		if confine.Within(folder, way) && unix.Access(way, unix.R_OK) != nil && unix.Access(path, unix.R_OK) == nil {
+			return "it cannot list " + way + ", so commands reach only granted folders there: use --grant and --use"
+		}
+	}
+	for _, protected := range slices.Concat(c.access.ReadOnly, c.ReadOnly, c.Hidden) {
+		if confine.Within(protected, folder) && unix.Access(folder, unix.W_OK) == nil {
+			return fmt.Sprintf("it protects %s, so commands cannot create, rename or remove entries directly in %s: use a subfolder that exists, or --out-dir", protected, folder)
+		}
+	}
+	return ""
+}
+
+// generalRules describes the sandbox for a denial that names no protected path.
+func generalRules() string {
+	first := "it gives commands no privileges"
+	if os.Geteuid() == 0 {
+		first = "it takes root's privileges from commands"
+	}
+	return first + ", and keeps them from mounts, other processes, farm's files and new entries in the folders above those; a worker with --no-sandbox does not"
+}

@@ -1,0 +1,104 @@
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"syscall"
+	"time"
+
+	"farm/internal/sandbox/role"
+)
+
+// The roles in which the sandbox starts this binary. Each is also the name of its process. The names lack
+// the word farm, so that whoever kills farm by its name leaves those that clean up.
+const (
+	guardRole      = "task-guard"
+	supervisorRole = "task-supervisor"
+	witnessRole    = "task-witness"
+)
+
+// startTimeout limits the time until a process in a role answers.
+const startTimeout = 30 * time.Second
+
+// maxLandlock lets tests imitate an older kernel.
+var maxLandlock int
+
+// init takes over a process that has a role. Package launcher has done that for its own role.
+func init() {
+	role.TakeOver(guardRole, guard)
+	role.TakeOver(supervisorRole, supervise)
+	role.TakeOver(witnessRole, witness)
+}
+
+// roleCommand returns the command for a role. The last of the files is its link.
+func roleCommand(name string, attr *syscall.SysProcAttr, files ...*os.File) *exec.Cmd {
+	return &exec.Cmd{Path: self, Args: []string{name}, Dir: "/", ExtraFiles: files, SysProcAttr: attr,
+		Env: []string{role.LinkVariable + "=" + strconv.Itoa(2+len(files)), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"}}
+}
+
+// fault is an error in a message. The zero value means success.
+type fault struct {
+	Text  string        // of a fault of the sandbox
+	Cause syscall.Errno // of that fault; 0 if it has none
+	Start syscall.Errno // the reason why the user's executable does not start
+}
+
+func faultOf(err error) fault {
+	if start, ok := errors.AsType[*StartError](err); ok {
+		return fault{Start: start.Err}
+	} else if err != nil {
+		cause, _ := errors.AsType[syscall.Errno](err)
+		return fault{Text: err.Error(), Cause: cause}
+	}
+	return fault{}
+}
+
+func (f fault) err(executable string) error {
+	if f.Start != 0 {
+		return &StartError{executable, f.Start}
+	} else if f.Cause != 0 {
+		return systemError{f.Text, f.Cause}
+	} else if f.Text != "" {
+		return errors.New(f.Text)
+	}
+	return nil
+}
+
+// systemError is a failed system call of a process in a role.
+type systemError struct {
+	text  string
+	cause syscall.Errno
+}
+
+func (e systemError) Error() string { return e.text }
+
+func (e systemError) Unwrap() error { return e.cause }
+
+// awaitReady sends its first message to a process in a role, and returns the error with which it answers.
+func (l *link) awaitReady(name string, first any) error {
+	_ = l.file.SetDeadline(time.Now().Add(startTimeout))
+	defer func() { _ = l.file.SetDeadline(time.Time{}) }()
+	var answer fault
+	err := l.send(first)
+	if err == nil {
+		err = l.receive(&answer)
+	}
+	if err != nil {
+		return fmt.Errorf("the process %s has not started: %w", name, err)
+	}
+	return answer.err(name)
+}
+
+func exitOf(status syscall.WaitStatus) Exit {
+	if status.Signaled() {
+		return Exit{Code: -1, Signal: status.Signal()}
+	}
+	return Exit{Code: status.ExitStatus()}
+}
+
+func processorTime(u *syscall.Rusage) time.Duration {
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}

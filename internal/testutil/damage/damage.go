@@ -1,0 +1,139 @@
+// Package damage makes damaged copies of a file for tests: each has one inverted bit, or has lost its end.
+package damage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"os"
+	"testing"
+
+	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
+)
+
+// A bbolt page has a header and then elements of a fixed size. Package boltfile describes them.
+const (
+	headerBytes  = 16
+	elementBytes = 16
+	metaBytes    = 64
+	numberBytes  = 8
+	bucketBytes  = 16
+
+	branchKind   = 0x01
+	leafKind     = 0x02
+	metaKind     = 0x04
+	freeListKind = 0x10
+)
+
+// The number of other bytes that Copies changes, and of its cuts, in the gate and in the nightly tier.
+const (
+	fewBytes, allBytes = 50, 400
+	fewCuts, allCuts   = 5, 40
+)
+
+// Outside the nightly tier, Copies changes one in so many bytes of the structure: of those that are zero, and of the others.
+const zeroShare, otherShare = 32, 4
+
+// Copies returns damaged copies of a file, each with a description. A copy is valid until the next one.
+//
+// Copies inverts each bit of the bytes at the offsets in structure, but only one bit of a byte that is zero. Outside
+// the nightly tier it inverts one bit in a sample of them. It also inverts bits in a sample of other bytes, and cuts
+// the file at a sample of places.
+func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		r := rand.New(rand.NewPCG(seeds.Chosen(), 0))
+		used := len(bytes.TrimRight(file, "\x00"))
+		var bits []int
+		for _, at := range structure {
+			if tier.IsNightly && file[at] != 0 {
+				for bit := range 8 {
+					bits = append(bits, 8*at+bit)
+				}
+			} else if tier.IsNightly || r.IntN(zeroShare) == 0 || (file[at] != 0 && r.IntN(otherShare) == 0) {
+				bits = append(bits, 8*at+r.IntN(8))
+			}
+		}
+		for n := seeds.Count(fewBytes, allBytes); n > 0; {
+			if at := r.IntN(used); file[at] != 0 { // most zero bytes are unused
+				bits = append(bits, 8*at+r.IntN(8))
+				n--
+			}
+		}
+		b := bytes.Clone(file)
+		for _, bit := range bits {
+			b[bit/8] ^= 1 << (bit % 8)
+			if !yield(fmt.Sprintf("bit %d of byte %d is inverted", bit%8, bit/8), b) {
+				return
+			}
+			b[bit/8] = file[bit/8]
+		}
+		for range seeds.Count(fewCuts, allCuts) {
+			at := 1 + r.IntN(used-1)
+			if !yield(fmt.Sprintf("the file is cut to %d bytes", at), b[:at]) {
+				return
+			}
+		}
+	}
+}
+
+// ReadBolt returns an intact bbolt file without its unused end, and the offsets of its structure: meta pages,
+// free lists, the headers of pages and elements, the keys of branches, the last byte of other keys, and
+// buckets. These include free pages.
+func ReadBolt(t *testing.T, path string) (file []byte, structure []int) {
+	t.Helper()
+	file, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	size := os.Getpagesize()
+	const pagesAt = 56 // in a meta page
+	pages := max(binary.NativeEndian.Uint64(file[pagesAt:]), binary.NativeEndian.Uint64(file[size+pagesAt:]))
+	file = file[:int(pages)*size]
+	for at := 0; at < len(file); at += size {
+		if binary.NativeEndian.Uint64(file[at:]) == uint64(at/size) { // otherwise it continues another page
+			structure = appendPage(structure, file, at)
+		}
+	}
+	return file, structure
+}
+
+// appendPage appends the offsets of the structure of the page at an offset.
+func appendPage(offsets []int, file []byte, at int) []int {
+	add := func(from, n int) {
+		for i := from; i < min(from+n, len(file)); i++ {
+			offsets = append(offsets, i)
+		}
+	}
+	number := func(at int) int { return int(binary.NativeEndian.Uint32(file[at:])) }
+	kind, count := binary.NativeEndian.Uint16(file[at+8:]), int(binary.NativeEndian.Uint16(file[at+10:]))
+	add(at, headerBytes)
+	at += headerBytes
+	switch kind {
+	case metaKind:
+		add(at, metaBytes)
+	case freeListKind:
+		add(at, count*numberBytes)
+	case branchKind:
+		add(at, count*elementBytes)
+		for e := at; e < at+count*elementBytes; e += elementBytes {
+			add(e+number(e), number(e+4))
+		}
+	case leafKind:
+		add(at, count*elementBytes)
+		for e := at; e < at+count*elementBytes; e += elementBytes {
+			key, keyBytes := e+number(e+4), number(e+8)
+			if number(e) == 0 { // no bucket
+				add(key+keyBytes-1, 1)
+				continue
+			}
+			add(key, keyBytes+bucketBytes)
+			if number(e+12) > bucketBytes {
+				offsets = appendPage(offsets, file, key+keyBytes+bucketBytes)
+			}
+		}
+	}
+	return offsets
+}

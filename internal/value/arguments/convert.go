@@ -1,0 +1,163 @@
+package arguments
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"strconv"
+	"unicode/utf8"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/exact"
+	"farm/internal/command/argv"
+	"farm/internal/tables/records"
+)
+
+// Input has the arguments of one call.
+type Input struct {
+	JSON  []byte // one value, or an array if there are several arguments
+	Exact []byte // a list of package exact; usually nil
+}
+
+// Converter converts the inputs of one task. It is not safe for concurrent use.
+type Converter struct {
+	stage      *Stage
+	parameters *records.Type
+	types      []*records.Type // of the arguments; an element is nil if the function takes any JSON
+	misfit     error           // the function cannot take these arguments at all
+	fit        *records.Products
+	lists      *Input // the converted Stage.Lists, with commas between them; nil before their first use
+}
+
+// NewConverter returns the converter for a function. parameters is a result of records.Parameters, or nil for a
+// function that reads JSON itself. With strict, a key without a field is an error.
+func NewConverter(s *Stage, parameters *records.Type, strict bool) *Converter {
+	c := &Converter{stage: s, parameters: parameters, types: make([]*records.Type, len(s.Jobs)), fit: records.NewProducts(strict)}
+	if parameters != nil && !parameters.TakesNothing() {
+		c.types, c.misfit = parameters.Arguments(len(s.Jobs))
+	}
+	return c
+}
+
+// Convert returns the arguments for an input from AppendResult or Refusal.
+func (c *Converter) Convert(packed []byte) (in Input, err error) {
+	r := wire.NewReader(packed)
+	switch {
+	case len(packed) > 0 && packed[0] == refusalForm:
+		r.Byte()
+		return in, errors.New(r.String())
+	case c.parameters != nil && c.parameters.TakesNothing():
+		return Input{JSON: []byte("null")}, nil
+	case c.lists == nil && c.misfit == nil:
+		c.lists, c.misfit = c.convertLists()
+	}
+	if c.misfit != nil {
+		return in, c.misfit
+	}
+	isArray := len(c.types) > 1
+	if isArray {
+		in.JSON = append(in.JSON, '[')
+	}
+	for i, t := range c.types[:len(c.types)-len(c.stage.Lists)] {
+		if err := c.add(&in, r, t, i, -1); err != nil {
+			return Input{}, fmt.Errorf("the result of job %s %w", c.stage.Jobs[i], err)
+		}
+	}
+	if len(c.stage.Lists) > 0 {
+		if !isArray {
+			return *c.lists, nil
+		}
+		in.JSON, in.Exact = append(withComma(in.JSON), c.lists.JSON...), append(in.Exact, c.lists.Exact...)
+	}
+	if isArray {
+		in.JSON = append(in.JSON, ']')
+	}
+	return in, r.Done()
+}
+
+func (c *Converter) convertLists() (*Input, error) {
+	lists := &Input{JSON: make([]byte, 0, c.stage.Size())}
+	for i, packed := range c.stage.Lists {
+		argument := len(c.types) - len(c.stage.Lists) + i
+		job, list := c.stage.Jobs[argument], c.types[argument]
+		element, isList := list.Element()
+		if !isList {
+			return nil, fmt.Errorf("the function gets all results of job %s, so it needs a slice instead of %s", job, list.Name)
+		}
+		lists.JSON = append(withComma(lists.JSON), '[')
+		position := 0
+		for r := wire.NewReader(packed); len(r.Rest()) > 0; position++ {
+			if err := c.add(lists, r, element, argument, position); err != nil {
+				return nil, fmt.Errorf("the result of input %d of job %s %w", position, job, err)
+			}
+		}
+		if err := list.CheckLength(position); err != nil {
+			return nil, fmt.Errorf("the results of job %s do not fit: %w", job, err)
+		}
+		lists.JSON = append(lists.JSON, ']')
+	}
+	return lists, nil
+}
+
+// add converts the next result of r, and appends it. element is its index in the argument, or -1 if it is the whole
+// argument. The error continues a sentence about the result.
+func (c *Converter) add(in *Input, r *wire.Reader, t *records.Type, argument, element int) (err error) {
+	form, j, unit := r.Byte(), r.Bytes(), r.Bytes()
+	if t != nil && form == outputForm {
+		j, err = outputJSON(j, t)
+	}
+	if err := cmp.Or(r.Err(), err); err != nil {
+		return fmt.Errorf("cannot be read: %w", err)
+	}
+	if t != nil {
+		if j, err = c.fit.Fit(j, t); err != nil {
+			return err
+		}
+	}
+	in.JSON = append(withComma(in.JSON), j...)
+	if isOneValue := t == nil || !t.Tuple; isOneValue && len(unit) > 0 {
+		in.Exact = exact.Append(in.Exact, c.pathOf(argument, element), unit)
+	}
+	return nil
+}
+
+// pathOf returns the place of a result, as package exact names it.
+func (c *Converter) pathOf(argument, element int) (path []int) {
+	if len(c.types) > 1 && (c.parameters == nil || !c.parameters.Tuple) { // one parameter has all arguments
+		path = append(path, 0)
+	}
+	path = append(path, argument)
+	if element >= 0 {
+		path = append(path, element)
+	}
+	return path
+}
+
+// withComma prepares the beginning of a JSON array, or of its content, for a further element.
+func withComma(b []byte) []byte {
+	if len(b) == 0 || b[len(b)-1] == '[' {
+		return b
+	}
+	return append(b, ',')
+}
+
+// outputJSON returns the JSON for what a parameter reads from the output of a command.
+func outputJSON(result []byte, t *records.Type) (j []byte, err error) {
+	plain := t.NewPlain()
+	err = argv.ReadOutput(result, plain, func(printed []byte) error {
+		j = printed
+		return nil
+	})
+	switch {
+	case err != nil || j != nil:
+		return j, err
+	case plain.Kind() == reflect.String && !utf8.ValidString(plain.String()):
+		return nil, errors.New("the command has printed bytes that are not UTF-8: a []byte takes any output")
+	case plain.CanFloat() && (math.IsNaN(plain.Float()) || math.IsInf(plain.Float(), 0)):
+		return strconv.AppendQuote(nil, fmt.Sprint(plain.Float())), nil
+	}
+	return plainjson.Marshal(plain.Interface())
+}

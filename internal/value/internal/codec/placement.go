@@ -1,0 +1,79 @@
+package codec
+
+import (
+	"slices"
+
+	"farm/internal/base/wire/changes"
+)
+
+// Placement says where the objects of a unit are in memory. Package track begins with it.
+type Placement struct {
+	Objects  []Object   // by number, beginning with the roots
+	Types    *TypeTable // of the types in interfaces; its base has the static types
+	extended bool       // the types may include extendedTypes
+}
+
+// DecodeAndPlace is Codec.Decode that also returns the placement. That is nil for a unit that is too small for patches, and for
+// values of changed types, because their bytes must be replaced.
+func DecodeAndPlace(c Codec, data []byte, roots []Root) (*Placement, error) {
+	d, err := c.decode(data, roots)
+	if err != nil || len(data) < changes.BlockBytes || d.retyped {
+		return nil, err
+	}
+	types := NewTable(d.static)
+	for _, pl := range d.plans[types.First:] {
+		types.Add(pl)
+	}
+	return &Placement{Objects: d.objs, Types: types, extended: d.extended}, nil
+}
+
+// EachUnit encodes each group of roots that share memory, and passes the unit and its placement to use.
+func (g *Graph) EachUnit(use func(Unit, Placement)) error {
+	sizes := g.leastBytes()
+	for _, roots := range g.rootGroups() {
+		w := writer{g: g, lim: g.lim, out: *getBuffer()}
+		w.out = slices.Grow(w.out, min(sizes[g.groups.First(roots[0].owner)], g.lim.MaxBytes)) // growing step by step would leave much garbage
+		u, err := w.namedUnit(roots)
+		if err != nil {
+			return err
+		}
+		use(u, w.placement())
+		putBuffer(w.out)
+	}
+	return nil
+}
+
+// placement returns the placement of the unit that the writer has encoded.
+func (w *writer) placement() Placement {
+	objects, extended := make([]Object, len(w.objs)), true
+	for i, r := range w.objs {
+		objects[i] = r.object()
+		if r.isRoot {
+			extended = extended && w.g.extended[r.owner]
+		}
+	}
+	return Placement{Objects: objects, Types: w.dynamic, extended: extended}
+}
+
+// leastBytes estimates the encoded size of each group of roots, indexed by its first root. The estimate suffices for
+// floats and bytes, and is too low for most other values.
+func (g *Graph) leastBytes() []int {
+	const typeBytes, entryBytes = 4 << 10, 16 // for the table of types, and for the entry of an object and a reference to it
+	sizes := slices.Repeat([]int{typeBytes}, len(g.roots))
+	for _, r := range g.memory {
+		sizes[g.groups.First(r.owner)] += r.count*r.plan.MinSize + entryBytes
+	}
+	return sizes
+}
+
+// Objects returns the memory and the maps that a walk has found.
+func (g *Graph) Objects() []Object {
+	list := make([]Object, 0, len(g.memory)+len(g.maps))
+	for _, r := range g.memory {
+		list = append(list, r.object())
+	}
+	for _, r := range g.maps {
+		list = append(list, r.object())
+	}
+	return list
+}

@@ -1,0 +1,107 @@
+package taskopts
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/work/label"
+	"farm/internal/work/resources"
+)
+
+// Line is an option as people read it.
+type Line struct{ Name, Text string }
+
+// lineNames has the names of lines that differ from the noun of their option.
+var lineNames = map[string]string{"unique key": "unique", "keep": "kept for"}
+
+// conditionTexts continues a list of tasks, for each value of AfterWhen.
+var conditionTexts = map[string]string{"all": " succeeded", "any": ", any of them, succeeded", "finished": " ended"}
+
+// Lines returns the options that are set, except for those with the given nouns.
+func (o *Values) Lines(except ...string) (lines []Line) {
+	for i := range Table {
+		row, f := o.field(i)
+		if f.IsZero() || slices.Contains(except, row.Noun) {
+			continue
+		}
+		name, text := cmp.Or(lineNames[row.Noun], row.Noun), textOf(f)
+		if row.Name == "FailAfterLosses" && o.FailAfterLosses == NeverFail {
+			text = "none"
+		}
+		if last := len(lines) - 1; last >= 0 && lines[last].Name == name {
+			lines[last].Text += continuation(row, text)
+		} else if text != "" {
+			lines = append(lines, Line{name, text})
+		}
+	}
+	return lines
+}
+
+// continuation returns the text of an option that shares a line with the one before it.
+func continuation(row *Option, text string) string {
+	switch row.Name {
+	case "AfterWhen":
+		return conditionTexts[text]
+	case "BackoffMax":
+		return ", doubling up to " + text
+	case "Within":
+		return ", within " + text
+	}
+	return ", " + text
+}
+
+// textOf returns the value of an option as text.
+func textOf(f reflect.Value) string {
+	switch v := f.Interface().(type) {
+	case time.Duration:
+		return max(v, 0).String() // a negative Backoff means no wait
+	case time.Time:
+		return v.UTC().Format(time.RFC3339Nano)
+	case []string:
+		return strings.Join(v, ", ")
+	case map[string]string:
+		return strings.Join(label.Format(v), ",")
+	case map[string]int:
+		return strings.Join(resources.FormatCounted(Counts[uint32](v)), ",")
+	case int64:
+		return resources.FormatSize(v)
+	}
+	return fmt.Sprint(f)
+}
+
+// String returns the key and the time for which a task holds it.
+func (u UniqueKey) String() string {
+	switch {
+	case u.For > 0:
+		return fmt.Sprintf("%s, for %v", u.Key, u.For)
+	case u.While != "":
+		return u.Key + ", while " + u.While
+	}
+	return u.Key
+}
+
+// JSON returns the options as commands print them with --json.
+func (o *Values) JSON() (j JSON) {
+	out := reflect.ValueOf(&j).Elem()
+	for i := range Table {
+		row, f := o.field(i)
+		if row.About == "" || f.IsZero() {
+			continue
+		}
+		if to := out.FieldByName(row.Name); to.Type() == f.Type() {
+			to.Set(f)
+		} else {
+			to.SetString(textOf(f))
+		}
+	}
+	j.Deadline = cmp.Or(j.Deadline, j.Within)
+	j.Unique, j.UniqueWhile = o.Unique.Key, o.Unique.While
+	if o.Unique.For > 0 {
+		j.UniqueWhile = o.Unique.For.String()
+	}
+	return j
+}

@@ -1,0 +1,186 @@
+package worker
+
+import (
+	"context"
+	"slices"
+
+	"farm/internal/agent"
+	"farm/internal/agent/attempts"
+	"farm/internal/worker/internal/outcome"
+	"farm/internal/worker/internal/runner"
+	"farm/internal/worker/internal/subprocess"
+)
+
+// In a stretch of a loop, a child can leave the changes of a cell in its engine. It is then the
+// keeper of its namespace's draft, and no search of the pool finds it. Only an attempt for which the
+// tracker names this very child gets it, and that attempt gets no other child. A keeper becomes an
+// ordinary child again by encoding its changes. Otherwise it ends with its draft.
+//
+// A keeper encodes in place of an attempt, which then starts once more: if the attempt stores, if
+// its code declares something, or if the child cannot give it the right memory.
+
+// keeping is the part of a child that concerns a draft. The agent's lock guards it.
+type keeping struct {
+	keeps      bool // its engine has changes that no item has, or its running cell may leave some
+	mustEncode bool // it runs no further cell before it has encoded them
+}
+
+// prepareInKeeper is Prepare for an attempt whose draft is in a process.
+func (e *cellExecutor) prepareInKeeper(a *attempts.Attempt) agent.Execution {
+	c, _ := a.Keeper().(*child)
+	if c == nil || c.retired || c.loadMode(a.Namespace) != loadNothing {
+		return &childless{executor: e, err: runner.DraftLost(runner.KeeperEnded)}
+	}
+	return c
+}
+
+// newDraftRequest is newRequest for the attempt that starts in the child. It also decides what
+// becomes of the changes. The caller must hold the lock.
+func (c *child) newDraftRequest() *request {
+	e, a := c.executor, &c.attempt
+	if !c.keeps {
+		req := newRequest(a)
+		c.keeps = e.mayKeep(c, a)
+		req.mayKeep, req.mustCollect = c.keeps, c.keeps && e.Agent.MustCollect(a.Attempt)
+		return req
+	}
+	isOutgrown := subprocess.Outgrows(c.held, a.Namespace.ItemBytes)
+	suits := !c.mustEncode && !isOutgrown && e.suits(c, a.Attempt)
+	if !suits || !e.mayKeep(c, a) {
+		return &request{kind: encodeDraft, namespace: a.Namespace.Name}
+	}
+	req := newRequest(a)
+	req.mayKeep, req.mustCollect = true, e.Agent.MustCollect(a.Attempt)
+	return req
+}
+
+// mayKeep reports whether a child can keep the changes of an attempt. A small namespace encodes
+// fast, and is not worth a child of its own. The keepers leave a child for each slot.
+func (e *cellExecutor) mayKeep(c *child, a *runner.Attempt) bool {
+	if !a.MayKeep() || loadsFast(a.Namespace) {
+		return false
+	}
+	isCell := a.Work.Set == nil && !a.Assign.Fold && len(a.Assign.Receivers) == 0
+	return isCell && (c.keeps || e.hasPlaceForKeeper(a.Namespace))
+}
+
+// hasPlaceForKeeper reports whether a further child can keep the draft of a namespace. The tracker
+// counts only variables, so the further places for large drafts also need the memory of their children.
+func (e *cellExecutor) hasPlaceForKeeper(next *attempts.CachedNamespace) bool {
+	const childBytes = 12 << 20 // that a child shares with no other one
+	var keepers, large int
+	var bytes int64
+	count := func(ns *attempts.CachedNamespace, held int64) {
+		keepers++
+		if ns.IsLargeDraft() {
+			large++
+			bytes += max(held, 2*ns.ItemBytes) + childBytes
+		}
+	}
+	count(next, 0)
+	for _, c := range e.children {
+		if c.keeps {
+			count(c.namespace, c.held)
+		}
+	}
+	places := e.cfg.MaxChildren - e.cfg.Slots
+	if e.cfg.Memory == 0 || bytes <= e.cfg.Memory {
+		places += min(large, e.largePlaces)
+	}
+	return keepers <= places && (next.IsLargeDraft() || e.Agent.HasRoomForKeeper())
+}
+
+// servesStretches reports whether a child keeps a draft, or will keep the next one of its namespace.
+// Only the tracker ends such a child for its memory. The caller must hold the lock.
+func (c *child) servesStretches() bool { return c.keeps || c.namespace.AwaitsDraft() }
+
+// maxChildren returns the size of the pool, with the further places that large drafts use. The caller
+// must hold the lock.
+func (e *cellExecutor) maxChildren() int {
+	large := 0
+	for _, c := range e.children {
+		if c.servesStretches() && c.namespace.IsLargeDraft() {
+			large++
+		}
+	}
+	return e.cfg.MaxChildren + min(large, e.largePlaces)
+}
+
+// recordKeeping records whether a child keeps unencoded changes. The caller must hold the lock.
+func (c *child) recordKeeping(res result) {
+	c.keeps = res.response.keeps
+	c.mustEncode = c.keeps && (res.response.mustEncode || res.bloated)
+}
+
+// asksToEncode reports whether the child has run no code, because it must encode its changes first.
+func (res result) asksToEncode() bool {
+	return res.answered && res.response.keeps && res.response.mustEncode
+}
+
+// passOnEncoded gives the changes of a keeper to the tracker. The caller must hold the lock.
+func (c *child) passOnEncoded(changes attempts.ItemDelta) {
+	a, ns := &c.attempt, c.attempt.Namespace
+	if a.State != attempts.Running || a.Keeper() != c {
+		c.namespace = nil // the namespace does not get the changes
+	}
+	a.Encoded(c, changes)
+	c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
+}
+
+// isAbandoned reports whether an idle child keeps changes that no task will ask for.
+func (c *child) isAbandoned() bool {
+	isIdleKeeper := c.keeps && !c.busy
+	return isIdleKeeper && (c.namespace == nil || !c.namespace.IsKeptBy(c))
+}
+
+// retireAbandoned ends the keepers of dropped drafts. The caller must hold the lock.
+func (e *cellExecutor) retireAbandoned() {
+	for _, c := range slices.Clone(e.children) {
+		if c.isAbandoned() {
+			e.retire(c)
+			e.startSpares()
+		}
+	}
+}
+
+// lossOf returns an error if an attempt in a loop with stretches has ended in a way for which its
+// task may not be to blame. The loop then repeats its rounds. If the task is at fault, it fails
+// again in an ordinary round.
+func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
+	a := cr.attempt
+	hasSucceeded := succeededInChild(res) && !res.exceeded
+	mayRepeat := a.InStretch() || a.Assign.Step.GetMayRepeat()
+	if !mayRepeat || res.unsent || hasSucceeded {
+		return nil
+	}
+	f := e.failureOf(a, res)
+	isKilled := res.death != nil && res.death.Killed() && !res.exceeded
+	switch {
+	case isKilled && res.interruption == subprocess.NotInterrupted:
+		return a.KilledInLoop(f)
+	case res.shortage != nil && a.InStretch():
+		return res.shortage
+	case cr.request.kind == encodeDraft:
+		return runner.DraftLost(runner.KeeperFailed + f.Text())
+	case cr.inKeeper && f.Kind == outcome.Memory:
+		return runner.DraftLost(runner.KeeperOutgrown)
+	case cr.inKeeper && f.Kind == outcome.Internal:
+		return runner.DraftLost(f.Text())
+	}
+	return nil
+}
+
+// encodeDraft runs in the child, and answers a request to encode its kept changes.
+func (e *liveEngine) encodeDraft(ctx context.Context, req *request) *response {
+	d, err := e.namespace.EncodeDraft()
+	if err != nil {
+		return failureResponse(ctx, req, err)
+	}
+	e.forgetReplaced(delta(d))
+	resp := &response{delta: delta(d)}
+	if req.mayPatch {
+		resp.usePatches(e.namespace.Patches())
+	}
+	clear(e.namespace.Patches()) // they can be as large as the variables, and would stay until the next cell
+	return resp
+}

@@ -1,0 +1,35 @@
+package worker
+
+import (
+	"time"
+
+	"farm/internal/work/taskopts/batches"
+)
+
+// A task of a job has many inputs, but each of them has its own timeout and its own outcome.
+
+// inputInterval is the minimum time between two frames of the type frameNextInput, so that fast
+// inputs need none.
+const inputInterval = 5 * time.Millisecond
+
+// nextInput tells the worker that the function is called with another input.
+func (c *connection) nextInput() {
+	if time.Since(c.lastInput) < inputInterval {
+		return
+	}
+	c.lastInput = time.Now()
+	_ = c.send(frameNextInput, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
+}
+
+// timeLimit returns the time for a request whose task has the given timeout, and how often that time can begin again.
+func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, restarts int) {
+	switch {
+	case req.trial && req.yieldAfter == 0:
+		return min(timeout, batches.TrialTime), 0
+	case req.message:
+		return timeout, len(req.further)
+	case req.job == "":
+		return timeout, 0
+	}
+	return timeout, len(req.inputs) - 1
+}

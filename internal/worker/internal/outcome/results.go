@@ -1,0 +1,164 @@
+package outcome
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/agent/leaderstream"
+	"farm/internal/api"
+	"farm/internal/base/text"
+)
+
+// maxInputError is the maximum size of an error message for one input, in bytes.
+const maxInputError = 1 << 10
+
+// InputError is the error of one input of a task.
+type InputError struct {
+	Index   int
+	Message string
+}
+
+// Results are the results of a function for the inputs of one task.
+type Results struct {
+	JSON    [][]byte     // nil for an input that has failed
+	Failed  []InputError // errors of single inputs
+	Missing []InputError // reasons why results are null: JSON cannot represent them
+	Encoded [][]byte     // results for a fold in farm's own encoding, if JSON cannot represent all of them
+	Exact   [][]byte     // the same for clients in Go, or the value of a cell
+	Type    string       // type of the results for a fold
+}
+
+// Add adds the result of the next input. encoded can be nil. missing is the reason why there is no JSON, or empty.
+func (r *Results) Add(j, encoded []byte, missing string) {
+	i := len(r.JSON)
+	if encoded != nil {
+		r.Encoded = append(r.Encoded, make([][]byte, i+1-len(r.Encoded))...)
+		r.Encoded[i] = encoded
+	}
+	if missing != "" {
+		r.Missing = append(r.Missing, InputError{i, text.Clip(missing, maxInputError)})
+		j = json.RawMessage("null")
+	}
+	r.JSON = append(r.JSON, j)
+}
+
+// AddExact gives the last result its form for clients in Go, which can be nil.
+func (r *Results) AddExact(exact []byte) {
+	if exact != nil {
+		r.Exact = append(r.Exact, make([][]byte, len(r.JSON)-len(r.Exact))...)
+		r.Exact[len(r.JSON)-1] = exact
+	}
+}
+
+// AddError adds the error of the next input.
+func (r *Results) AddError(message string) {
+	r.Failed = append(r.Failed, InputError{len(r.JSON), text.Clip(message, maxInputError)})
+	r.JSON = append(r.JSON, nil)
+}
+
+// FailMissing lets the inputs fail whose results have no JSON, unless a fold takes the results in farm's own encoding.
+func (r *Results) FailMissing() {
+	if len(r.Missing) == 0 {
+		return
+	}
+	for _, x := range r.Missing {
+		if x.Index >= len(r.Encoded) || r.Encoded[x.Index] == nil {
+			r.JSON[x.Index] = nil
+			r.Failed = append(r.Failed, x)
+		}
+	}
+	slices.SortFunc(r.Failed, func(a, b InputError) int { return a.Index - b.Index })
+}
+
+// Size returns the bytes of the results.
+func (r *Results) Size() (n int) {
+	for i := range r.JSON {
+		n += len(r.JSON[i])
+	}
+	for i := range r.Encoded {
+		n += len(r.Encoded[i])
+	}
+	for i := range r.Exact {
+		n += len(r.Exact[i])
+	}
+	return n
+}
+
+// Failure returns the failure of a task for which some inputs have failed. message describes the first of them.
+func (r *Results) Failure(message string) *Failure { return InputsFailed(message, len(r.Failed)) }
+
+// InputsFailed is Results.Failure for a number of failed inputs.
+func InputsFailed(message string, count int) *Failure {
+	if n := count - 1; n > 0 {
+		message += fmt.Sprintf(" (%d other inputs of the task failed too)", n)
+	}
+	return &Failure{Kind: Call, Message: message}
+}
+
+// TooManyResults returns the failure of a task whose results together exceed a limit.
+func TooManyResults(bytes, limit int) *Failure {
+	return &Failure{Kind: Limit, Message: fmt.Sprintf("results: %d bytes is over the limit of %d; give each task fewer inputs (--chunk)", bytes, limit)}
+}
+
+// addTo adds the results and the errors of single inputs to an outcome.
+func (r *Results) addTo(o *api.Outcome) {
+	o.Results, o.Encoded, o.Exact, o.ResultType = r.JSON, r.Encoded, r.Exact, r.Type
+	if len(r.Failed)+len(r.Missing) == 0 {
+		return
+	}
+	failed := map[int]*api.TaskError{}
+	for _, x := range r.Failed {
+		failed[x.Index] = text.TaskError(Call, x.Message, nil)
+		o.Failed = append(o.Failed, &api.InputError{Index: uint32(x.Index), Error: failed[x.Index]})
+	}
+	for _, x := range r.Missing {
+		if e := failed[x.Index]; e != nil {
+			e.Kind = Limit
+			continue
+		}
+		o.Missing = append(o.Missing, &api.InputError{Index: uint32(x.Index), Error: &api.TaskError{Kind: Limit, Message: x.Message}})
+	}
+}
+
+// FillResults adds the results of a successful attempt to its outcome. It returns a failure if the farm cannot store them.
+func (l Limits) FillResults(o *api.Outcome, r *Results) *Failure {
+	r.addTo(o)
+	if n := leaderstream.OutcomeSize(&api.Outcome{Results: o.Results, Encoded: o.Encoded, Missing: o.Missing}); n > maxResults && !l.Chunks {
+		o.Value, o.Type, o.Results, o.Encoded, o.Missing = nil, "", nil, nil, nil
+		return TooManyResults(n, maxResults)
+	}
+	return nil
+}
+
+// FillPartial adds the results of the successful inputs and the errors of the others to the
+// outcome. If they are too large, it adds none, and all inputs count as failed.
+func (l Limits) FillPartial(o *api.Outcome, r *Results) {
+	if len(r.Failed) == 0 {
+		return
+	}
+	r.addTo(o)
+	n := 0
+	for _, x := range o.Failed {
+		n += proto.Size(x.Error)
+	}
+	if n+leaderstream.OutcomeSize(o) > MaxBytes && (n > maxFailed || !l.Chunks) {
+		o.Results, o.Failed, o.Missing, o.Encoded, o.Exact, o.ResultType = nil, nil, nil, nil, nil, ""
+	}
+}
+
+// DoneInputs returns the number of inputs of the job for which the attempt has a result. A
+// stopped attempt has none.
+func DoneInputs(in *api.Assign, o *api.Outcome, f *Failure) uint64 {
+	switch {
+	case in.Fold && f == nil && (len(in.Results) > 0 || in.LargeResult != nil):
+		return 1 // the function of the fold was called, so the task has the fold's value
+	case in.Job == "" || in.Fold:
+		return 0
+	case f == nil:
+		return uint64(max(len(o.Results), 1))
+	}
+	return uint64(len(o.Results) - len(o.Failed))
+}

@@ -1,0 +1,60 @@
+package program
+
+import (
+	"farm/internal/agent"
+	"farm/internal/work/slow"
+)
+
+// resident is a process for methods in the agent's account of memory. The memory of a process for functions
+// belongs to its tasks, and does not count.
+type resident struct {
+	executor *Executor
+	*process
+}
+
+// openEntry gives the process of a method to the account, and then to the attempt. The caller must hold the lock.
+func (x *execution) openEntry(p *process) {
+	if x.method == nil {
+		return
+	}
+	if p.entry == nil {
+		p.entry = x.Agent.Open(resident{executor: x.Executor, process: p})
+		p.link.Admit = func(bytes int64) error { return p.entry.Receive(0, bytes) }
+	}
+	p.entry.Claim(x.attempt.Attempt, p.heldBytes)
+}
+
+// Private implements agent.Process.
+func (r resident) Private() int64 { return r.meter.Private() }
+
+// Worth implements agent.Process.
+func (r resident) Worth() agent.Worth {
+	switch {
+	case !r.isIdle:
+		return agent.Irreplaceable
+	case r.receiver == nil:
+		return agent.Warm
+	case r.isAbandoned(), r.receiver.namespace.Items == nil:
+		return agent.Useless
+	case r.keeps:
+		return agent.Irreplaceable
+	case r.servesStretches():
+		return agent.AwaitsDraft
+	}
+	return agent.Warm
+}
+
+// Evict implements agent.Process.
+func (r resident) Evict() {
+	if r.receiver != nil {
+		r.receiver.namespace.Unload(slow.Memory)
+	}
+	if r.hasSmallContext() {
+		r.executor.contexts.displace(r.identity.namespace)
+	}
+	r.executor.dropIdle(func(p *process) bool { return p == r.process })
+	r.entry.Close()
+}
+
+// Abort implements agent.Process.
+func (r resident) Abort() { r.child.Kill() }

@@ -1,0 +1,39 @@
+package program
+
+import (
+	"golang.org/x/sys/unix"
+
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
+	"farm/internal/program/protocol"
+)
+
+// minAreaBytes is the size from which a request is faster through the area than through the pipe.
+const minAreaBytes = 32 << 10
+
+// moveToArea writes the frame of a large request to the area of the process, see protocol.AreaFD. It returns what must go
+// through the pipe: a frame that announces the request, or the given one.
+func (c *exchange) moveToArea(parts [][]byte) [][]byte {
+	size := 0
+	for _, part := range parts {
+		size += len(part)
+	}
+	if size < minAreaBytes || size > len(c.area) || !c.knowsArea || !c.request.HasOnlyArguments() {
+		return parts
+	}
+	c.meter.Lend(int64(size))
+	free := c.area
+	for _, part := range parts {
+		free = free[copy(free, part):]
+	}
+	announcement, _ := frame.End(wire.AppendUint(frame.Start(nil, protocol.FrameRequestInArea), uint64(size))) // it is small
+	return [][]byte{announcement}
+}
+
+// releaseArea follows the end of the process.
+func (p *process) releaseArea() {
+	if p.area != nil {
+		_ = unix.Munmap(p.area) // it fails only for other memory
+		p.area = nil
+	}
+}

@@ -1,0 +1,134 @@
+package program
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"farm/internal/base/sys/openfiles"
+	"farm/internal/work/resources/offer"
+)
+
+// Without a deployment, each namespace has a process of its own. Programs rely on that: a method may
+// keep an index of its fields in a package-level variable. The start of a process costs ten times as
+// much as a call, so a worker keeps hundreds of them, as far as it has the open files and the memory.
+//
+// The caller of each function in this file must hold the agent's lock.
+
+const (
+	// threadsPerPlace is the part of the limit of threads for each of these places. A waiting process
+	// needs about a quarter of it.
+	threadsPerPlace = 32
+	// maxDisplaced limits contexts.displaced.
+	maxDisplaced = 10_000
+	// crowdedPause is the least time between two calls that get crowdedWarning.
+	crowdedPause = 10 * time.Minute
+)
+
+// contexts is the state for the processes of namespaces without a deployment.
+type contexts struct {
+	places    int             // in the pool, beyond those that need no spare memory
+	displaced map[string]bool // namespaces in use that have lost their process to others
+	warnedAt  time.Time
+}
+
+// contextPlaces returns contexts.places. Containers often permit only some thousand threads, and the
+// Go runtime ends a worker that cannot start another one.
+func contextPlaces() int {
+	places := openfiles.Current().Contexts()
+	if threads := offer.Threads(); threads > 0 {
+		return int(min(int64(places), threads/threadsPerPlace))
+	}
+	return places
+}
+
+// limitIdle ends waiting processes of the ordinary slots until the others fit into the pool.
+func (e *Executor) limitIdle() {
+	for e.isCrowded() {
+		victim := e.chooseVictim()
+		e.dropIdle(func(p *process) bool { return p == victim })
+	}
+}
+
+// isCrowded reports whether the processes of the ordinary slots exceed the pool, or hold memory that tasks
+// need. trimIdle limits the others.
+func (e *Executor) isCrowded() bool {
+	assured := IdlePerSlot*e.cfg.Slots + e.receivers
+	if len(e.idle) <= assured {
+		return false
+	}
+	var count int
+	var bytes int64
+	for _, p := range e.idle {
+		if p.inOwnSlot {
+			continue
+		}
+		count++
+		if !p.servesStretches() {
+			bytes += p.meter.IdlePrivate()
+		}
+	}
+	spare := e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, 0)
+	return count > assured+e.contexts.places || (count > assured && bytes > max(spare, 0))
+}
+
+// chooseVictim returns the process that leaves a crowded pool.
+//
+// That is usually the one that has waited longest. But a step calls its namespaces in turn, so the next
+// call needs exactly that process: with 101 namespaces and 100 places, every call would start a
+// process. If the oldest process is still in use, a random small namespace therefore loses its own.
+// The keepers of drafts leave last.
+func (e *Executor) chooseVictim() *process {
+	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.servesStretches() })
+	if i < 0 {
+		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.keeps })
+	}
+	if i < 0 {
+		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot })
+	}
+	oldest := e.idle[i]
+	if !oldest.hasSmallContext() || time.Since(oldest.idleSince) > IdleTime {
+		return oldest
+	}
+	small := slices.DeleteFunc(slices.Clone(e.idle), func(p *process) bool { return !p.hasSmallContext() })
+	victim := small[rand.IntN(len(small))]
+	e.contexts.displace(victim.identity.namespace)
+	return victim
+}
+
+// hasSmallContext reports whether a waiting process has a namespace that would share it after a deployment.
+func (p *process) hasSmallContext() bool {
+	isOrdinary := p.receiver != nil && p.identity.deployment == "" && !p.keeps
+	return isOrdinary && p.receiver.namespace.ItemBytes <= maxSharedBytes
+}
+
+func (c *contexts) displace(namespace string) {
+	if c.displaced == nil || len(c.displaced) >= maxDisplaced {
+		c.displaced = map[string]bool{}
+	}
+	c.displaced[namespace] = true
+}
+
+// warns reports whether a call that must start a process for its namespace gets crowdedWarning.
+func (c *contexts) warns(namespace string) bool {
+	wasDisplaced := c.displaced[namespace]
+	delete(c.displaced, namespace)
+	if !wasDisplaced || time.Since(c.warnedAt) < crowdedPause {
+		return false
+	}
+	c.warnedAt = time.Now()
+	return true
+}
+
+// crowdedWarning returns the warning for a call whose namespace has lost its process. A deployment is no
+// remedy for a loop with stretches, because it would store after each task.
+func (x *execution) crowdedWarning() string {
+	const (
+		cause  = "warning: this worker cannot keep a process for each namespace, so calls are slow; "
+		remedy = "give the worker more memory and a higher ulimit -n and -u"
+	)
+	if x.attempt.InStretch() || x.attempt.Assign.Step.GetMayRepeat() {
+		return cause + "add workers, or " + remedy
+	}
+	return cause + `with "farm deploy" small namespaces share processes, or ` + remedy
+}

@@ -1,0 +1,176 @@
+package program
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/worker/internal/outcome"
+	"farm/internal/worker/internal/runner"
+	"farm/internal/worker/internal/subprocess"
+)
+
+// In a stretch of a loop, a process can skip the search for changes after a call. It is then the
+// keeper of its namespace's draft: its fields differ from receiver.held, although it would pass
+// findLacking. So process.keeps hides it from every search of the pool. Only an attempt for which
+// the tracker names this very process can take it, and that attempt can take no other process.
+//
+// If the attempt stores, or needs another process, the keeper encodes its fields instead of running
+// it. The process is then an ordinary one again, and the attempt starts once more.
+//
+// Each process that has run a call in a draft ends when that draft is dropped, even if it has encoded
+// its changes. Loading the stored fields would not take back its package-level variables: an index of
+// a field would still have the entries of the dropped rounds.
+
+// draftCall is the part of a methodCall that concerns the draft.
+type draftCall struct {
+	hasKeeper bool // the items lack changes, so no other process may run the call
+	mayKeep   bool
+	collects  bool // see attempts.Tracker.MustCollect
+	encodes   bool // the keeper encodes, and runs no method
+	kept      bool // the method has succeeded, and the process has not encoded its changes
+}
+
+// takeKeeper removes the keeper of the attempt's draft from the pool. It returns nil if that
+// process has ended. The caller must hold the lock.
+func (x *execution) takeKeeper() *process {
+	m := x.method
+	m.hasKeeper = true
+	p, _ := x.attempt.Keeper().(*process)
+	i := slices.Index(x.idle, p)
+	if i < 0 {
+		return nil
+	}
+	x.idle = slices.Delete(x.idle, i, i+1)
+	suits := p.identity == x.identity && !subprocess.Outgrows(p.heldBytes, m.storedBytes)
+	m.encodes = !suits || !x.attempt.MayKeep()
+	return p
+}
+
+// planKeeping decides whether the process of a call keeps its changes. The caller must hold the lock.
+func (x *execution) planKeeping() {
+	if x.process == nil { // the process of a dropped draft must not use memory beside its successor
+		x.dropIdle((*process).isAbandoned)
+	}
+	isPermitted := !x.method.encodes && x.attempt.MayKeep()
+	x.method.mayKeep = isPermitted && (x.method.hasKeeper || x.hasPlaceForKeeper())
+	x.method.collects = x.method.mayKeep && x.Agent.MustCollect(x.attempt.Attempt)
+}
+
+// hasPlaceForKeeper reports whether the pool has room for a further keeper, because the end of a keeper
+// costs all rounds since the last store. The tracker limits their memory. The caller must hold the lock.
+func (x *execution) hasPlaceForKeeper() bool {
+	places := x.receivers
+	if x.attempt.Namespace.IsLargeDraft() || x.Agent.HasRoomForKeeper() {
+		places += x.contexts.places
+	}
+	for _, other := range x.idle {
+		if other.keeps {
+			places--
+		}
+	}
+	return places > 0 && x.identity.deployment == ""
+}
+
+// servesStretches reports whether a waiting process keeps a draft, or will keep the next one of its
+// namespace. Only the tracker ends such a process for its memory. The caller must hold the lock.
+func (p *process) servesStretches() bool {
+	return p.keeps || (p.receiver != nil && p.receiver.namespace.AwaitsDraft())
+}
+
+// isAbandoned reports whether a waiting process has run rounds that are dropped, or keeps changes
+// that no task will ask for. The caller must hold the lock.
+func (p *process) isAbandoned() bool {
+	return p.draft.IsDropped() || (p.keeps && !p.receiver.namespace.IsKeptBy(p))
+}
+
+// joinDraft ties a process to the draft of its ended attempt. It reports whether the process can stay,
+// which it cannot if the draft lacks its call. applied is as in keepProcess. The caller must hold the lock.
+func (x *execution) joinDraft(p *process, applied bool) bool {
+	if !x.attempt.InStretch() {
+		return true
+	}
+	p.draft = x.attempt.Namespace.Draft()
+	return applied && x.method.succeeded && !p.draft.IsDropped()
+}
+
+// planDraft sets the fields of a request that let the process keep or encode its changes.
+func (c *exchange) planDraft() error {
+	m, request := c.method, c.request.Method
+	if m.hasKeeper && !request.Current { // loading would overwrite a part of the draft
+		return &refusal{err: runner.DraftLost(runner.KeeperEnded)}
+	}
+	m.kept = false
+	request.Encode = m.encodes
+	request.Keep = m.mayKeep && c.canKeep
+	request.Collect = request.Keep && m.collects
+	return nil
+}
+
+// checkKeeping follows the binding before a call. New declarations need a report with their variables.
+// The request has already told the process to keep its changes, so the call begins again in another one.
+func (c *exchange) checkKeeping() error {
+	request, binding := c.request.Method, c.receiver.binding
+	precedesCall := !request.Current && c.method.binds == 1
+	declares := len(binding.Put)+len(binding.Delete)+len(binding.New) > 0
+	if request.Keep && precedesCall && declares {
+		c.method.mayKeep = false
+		return &refusal{err: errStale}
+	}
+	return nil
+}
+
+// encodeDraft lets the keeper encode its changes, and gives them to the tracker. It ends the
+// attempt unless it returns an error.
+func (x *execution) encodeDraft() error {
+	p, m := x.process, x.method
+	x.identity = p.identity
+	x.memory = x.memoryOf(p.identity)
+	x.request.Inputs, x.request.Method.Arguments = nil, nil
+	tidy := p.tidy
+	f, err := x.useProcess()
+	switch {
+	case errors.Is(err, errStale) || p.killed:
+		return runner.DraftLost(runner.KeeperEnded)
+	case headroom.IsRefusal(err):
+		return err
+	case err != nil:
+		return runner.DraftLost(runner.KeeperFailed + err.Error())
+	case f != nil:
+		return runner.DraftLost(runner.KeeperFailed + f.Text())
+	case !m.succeeded:
+		return runner.DraftLost(runner.KeeperFailed + x.results.Failed[0].Message)
+	}
+	changes := m.changes(p.receiver)
+	changes.SplitLarge()
+	m.holdChanges(p.receiver, changes)
+	p.tidy = tidy
+	if !p.prepareForPool() {
+		x.dropProcess()
+	}
+	x.Agent.Lock()
+	defer x.Agent.Unlock()
+	stays, applied := x.detach() != nil, x.attempt.State == attempts.Running
+	x.leaveSlot()
+	x.attempt.Encoded(p, changes)
+	if stays {
+		x.keepProcess(p, applied)
+	}
+	x.Agent.Dispatch()
+	return nil
+}
+
+// asLoss returns the error with which an attempt ends, given the result of callAll. In a stretch,
+// the loop repeats its rounds after a fault that an ordinary round would not have had.
+func (x *execution) asLoss(f *outcome.Failure, err error) error {
+	switch {
+	case x.method == nil || f == nil || x.ctx.Err() != nil:
+	case x.process != nil && x.process.killed:
+		return cmp.Or(err, x.attempt.KilledInLoop(f))
+	case x.method.hasKeeper && f.Kind == outcome.Memory:
+		return runner.DraftLost(runner.KeeperOutgrown)
+	}
+	return err
+}

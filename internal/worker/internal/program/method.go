@@ -1,0 +1,364 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+	"farm/internal/base/text"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/changes"
+	"farm/internal/base/wire/frame"
+	"farm/internal/chunk"
+	"farm/internal/program/protocol"
+	"farm/internal/value/schema"
+	"farm/internal/work/kinds"
+	"farm/internal/worker/internal/outcome"
+	"farm/internal/worker/internal/runner"
+	"farm/internal/worker/internal/subprocess"
+)
+
+// Namespaces has the steps that methods share with cells.
+type Namespaces interface {
+	// Bind calls namespace.Bind in another process. The description and the result are JSON. It returns a
+	// runner.TaskError if the description is to blame.
+	Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error)
+	// AttachArguments moves the arguments of large messages into chunks.
+	AttachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure)
+}
+
+const (
+	// maxBinds is the number of FrameBind in one exchange: before the call, and after it for the types in interfaces.
+	maxBinds = 2
+	// maxDescription is the greatest size of a FrameBind, in bytes.
+	maxDescription = 1 << 20
+)
+
+// methodCall is the part of an execution that only the call of a method has.
+type methodCall struct {
+	fields
+	draftCall
+	declarations uint64            // hash of the namespace's declarations at the start
+	storedBytes  int64             // size of the namespace at the start
+	arguments    *api.Manifest     // nil unless they are attached
+	further      []protocol.Letter // see letters.go
+	binds        int               // of the present exchange
+	succeeded    bool              // the process assumes that its changes count
+	removes      bool              // the method has succeeded, and removes its namespace
+	votesToStop  bool              // the method has called farm.VoteToStop
+	answer       string            // the error for the caller of a deployed method, see protocol.Response.Answer
+	object       uint64            // the number for a new receiver
+	costly       bool              // as in the receiver that a new one replaces
+	forbidden    string            // the first thing that a read has done beyond reading
+	changesField bool              // the forbidden act is the change of a field
+
+	runsSince atomic.Pointer[time.Time] // of the method of a read; nil while the process starts, loads or compares
+}
+
+// receiver is what the worker knows about one namespace in one process.
+type receiver struct {
+	namespace *attempts.CachedNamespace // of its last attempt; the agent's lock guards the content
+	binding   schema.Binding
+	held      heldItems
+	heldLarge largeItems
+	// bound reports whether the namespace with this hash of declarations has all that the binding declares.
+	bound        bool
+	declarations uint64
+	boundByRead  bool // a read commits no declarations, so the next call must bind again
+	isPartial    bool // as in its last schema.Binding, so new code must bind again
+	object
+}
+
+func (x *execution) newReceiver() *receiver {
+	return &receiver{held: heldItems{}, heldLarge: largeItems{}, object: object{number: x.method.object, name: x.identity.receiver, costly: x.method.costly}}
+}
+
+// beginMethod makes the execution a call of a method. The caller must hold the lock.
+func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
+	x.method = &methodCall{declarations: ns.DeclarationsHash, storedBytes: ns.ItemBytes}
+	x.method.items, x.method.smallBytes = maps.Clone(ns.Items), ns.SmallBytes
+	x.method.cutting = x.attempt.Cutting()
+	x.method.large = maps.Clone(ns.Large)
+	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
+	x.identity.deployment = x.attempt.Assign.Deployment
+	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: true, MayRenumber: true, MayTie: true}
+	x.request.Method.Read = x.attempt.IsRead()
+	describeTies(x.request.Method, x.attempt.Assign)
+	if work := x.attempt.Work; work.IsMessage {
+		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
+		x.method.arguments, x.attached.Input = x.attached.Input, nil
+		x.method.further = x.listLetters()
+	}
+}
+
+// fetchArguments downloads the arguments of a method if they are large.
+func (x *execution) fetchArguments() error {
+	const framing = 1 << 20
+	if x.method == nil || x.method.arguments == nil {
+		return nil
+	}
+	invalid := runner.TaskError{Failure: &outcome.Failure{Kind: outcome.Invalid, Message: "the attached arguments are too large or damaged", Permanent: true}}
+	if x.method.arguments.Size > protocol.MaxArguments+framing {
+		return invalid
+	}
+	var work api.Work
+	if err := x.download(x.method.arguments, &work); errors.Is(err, proto.Error) {
+		return invalid
+	} else if err != nil {
+		return fmt.Errorf("the arguments: %w", err)
+	}
+	x.request.Method.Arguments = work.Encoded
+	return nil
+}
+
+// beginCall finds out whether the process has the present state of the namespace.
+func (c *exchange) beginCall() {
+	m, r := c.method, c.receiver
+	m.binds, m.succeeded, m.changed, m.changedBytes = 0, false, nil, 0
+	m.patched, m.removes, m.answer = nil, false, ""
+	m.forbidden, m.changesField = "", false
+	c.recordRunning(true)
+	m.votesToStop = false
+	c.offerLetters()
+	if !c.attempt.IsRead() {
+		c.request.Method.Posts = c.postsOf(c.request.Task)
+	}
+	c.request.Place = c.places.Shorten(c.attempt.Place())
+	if c.knowsObjects {
+		c.request.Method.Object = r.number
+	}
+	m.findLacking(r)
+	mustCheckFields := r.isPartial && c.attempt.Assign.HasNewCode
+	isBound := r.bound && (!r.boundByRead || c.attempt.IsRead()) && !mustCheckFields
+	c.request.Method.Current = isBound && r.declarations == m.declarations && len(m.lacking) == 0
+}
+
+// handleMethod is handle for the frames that only a method can send.
+func (c *exchange) handleMethod(t byte, body []byte) error {
+	switch {
+	case c.method == nil:
+	case t == protocol.FrameBind:
+		return c.bind(body)
+	case t == protocol.FrameLoad:
+		return c.sendFields(nil, false)
+	case t == protocol.FrameRemove:
+		c.method.removes = true
+		return nil
+	case t == protocol.FrameCancelTimer:
+		return c.cancelTimer(body)
+	case t == protocol.FrameVote && c.request.Place.Round > 0:
+		c.method.votesToStop = true
+		return c.link.Reply(protocol.FrameReply, nil, nil)
+	case t == protocol.FramePhase:
+		return c.enterPhase(body)
+	case t == protocol.FrameStore:
+		return c.takeChange(body)
+	case t == protocol.FrameWhole:
+		r := wire.NewReader(body)
+		w := changes.ReadWhole(r)
+		w.Namespace = "" // a method has only its own
+		c.attempt.RecordWhole(w)
+		return r.Err()
+	case t == protocol.FrameNextLetter:
+		return c.beginLetter()
+	case t == protocol.FramePost && c.request.Method.Posts.Count > 0:
+		return c.post(body)
+	case t == protocol.FrameSend:
+		id, err := c.send(body)
+		if err != nil {
+			return err
+		}
+		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
+	}
+	return frame.ErrInvalid
+}
+
+// bind prepares the declarations for the fields of the receiver. They take effect with the report.
+func (c *exchange) bind(description []byte) error {
+	m, r := c.method, c.receiver
+	m.binds++
+	if m.binds > maxBinds || len(description) > maxDescription {
+		return frame.ErrInvalid
+	}
+	before := r.binding
+	r.binding, r.bound = schema.Binding{}, false
+	r.boundByRead = false
+	var err error
+	r.binding, err = c.findBinding(description)
+	if f := runner.Blame(err); f != nil {
+		f.Message = "the namespace cannot have the fields of " + r.name + ": " + f.Message
+		f.Advice = cmp.Or(f.Advice, c.oldCodeAdvice())
+		return &refusal{failure: f}
+	}
+	if err != nil {
+		return err
+	}
+	isSame := maps.Equal(before.Types, r.binding.Types) && slices.Equal(before.Instances, r.binding.Instances)
+	if len(m.changed) > 0 && !isSame {
+		return frame.ErrInvalid
+	}
+	r.isPartial = r.binding.IsPartial
+	if f := cmp.Or(c.checkGone(r), m.checkSharing(r)); f != nil {
+		return &refusal{failure: f}
+	}
+	if err := c.checkKeeping(); err != nil {
+		return err
+	}
+	m.findLacking(r)
+	adopted := frame.AppendStrings(nil, r.binding.New)
+	if len(r.binding.Instances) > 0 { // only a program that has described them reads them
+		adopted = frame.AppendStrings(adopted, r.binding.Instances)
+	}
+	if request := c.request.Method; request.Object == 0 || request.Current || m.binds > 1 {
+		return c.link.Reply(protocol.FrameReply, adopted, nil)
+	}
+	reply, err := subprocess.AppendReply(nil, protocol.FrameReply, adopted, nil)
+	if err != nil {
+		return err
+	}
+	return c.sendFields(reply, true)
+}
+
+// checkGone refuses a call whose struct has lost a stored field. Code that has waited can be older than that field, so
+// it runs and leaves the variable alone. That is wrong only if one of its own fields has no variable: after Sum has
+// become Total, the call would compute with a Total of zero.
+func (x *execution) checkGone(r *receiver) *outcome.Failure {
+	if !r.isPartial {
+		return nil
+	}
+	startsAtZero := false
+	for name := range r.binding.Types {
+		startsAtZero = startsAtZero || x.method.items[keyOf(name)] == nil
+	}
+	if !x.attempt.Assign.HasNewCode && !startsAtZero {
+		return nil
+	}
+	var lines []string
+	for _, name := range r.binding.Gone {
+		lines = append(lines, schema.RemovedField(name))
+	}
+	const text = "%s no longer has the stored field %s: to discard its data, add the line %s. " +
+		"To rename it, keep it beside the new field, and move its value at the start of each method. " +
+		"A struct that only needs fewer fields can have another name"
+	message := fmt.Sprintf(text, r.name, strings.Join(r.binding.Gone, ", "), strings.Join(lines, "; "))
+	return &outcome.Failure{Kind: outcome.Compile, Message: message, Advice: x.oldCodeAdvice(), Permanent: true}
+}
+
+// endCall checks the changes of a method against its response.
+func (c *exchange) endCall(resp *protocol.Response) error {
+	if len(resp.Results) != 1 {
+		return frame.ErrInvalid
+	}
+	m := c.method
+	c.receiver.lendable = resp.Lendable
+	m.succeeded = resp.Results[0].Error == "" && !c.attempt.IsRead()
+	m.removes = m.removes && m.succeeded
+	m.kept = c.request.Method.Keep && m.succeeded && !resp.Spent
+	if resp.Answer && c.request.Method.Answers() {
+		m.answer = text.Valid(resp.Results[0].Error)
+	}
+	hasBound, stores := c.request.Method.Current || m.binds > 0, m.succeeded && !m.removes
+	if !hasBound || (stores && !m.isConsistent(c.receiver)) {
+		return frame.ErrInvalid
+	}
+	return nil
+}
+
+// methodNotices returns lines for the output of a call. They name the fields that the receiver has lost without a
+// refusal, as after a forced deployment, the replaced types, and a waiting message with other code.
+func (x *execution) methodNotices() (lines []string) {
+	if x.method == nil || !x.method.succeeded || x.method.removes {
+		return nil
+	}
+	binding := x.process.receiver.binding
+	if len(binding.Gone) > 0 && !binding.IsPartial {
+		const text = `farm: %s no longer stores the field %s, but the namespace keeps the variable; "farm remove" removes it`
+		lines = append(lines, fmt.Sprintf(text, x.identity.receiver, strings.Join(binding.Gone, ", ")))
+	}
+	for _, sentence := range binding.Replaced {
+		lines = append(lines, "farm: "+sentence)
+	}
+	if message := x.attempt.Assign.OtherCode; message != "" {
+		const text = `farm: the message %s waits in this namespace, and still has other code; "farm deploy" gives all calls and messages the same code`
+		lines = append(lines, fmt.Sprintf(text, message))
+	}
+	return lines
+}
+
+// oldCodeAdvice returns the remedy for a call that was refused after it had described its receiver, so that its code does
+// not fit the namespace. It returns "" for other refusals, for new code, and in a deployment.
+func (x *execution) oldCodeAdvice() string {
+	if x.method == nil || x.method.binds == 0 || x.identity.deployment != "" || x.attempt.Assign.HasNewCode {
+		return ""
+	}
+	const text = `if this is a message or subtask, it still has the code of its sender, which may be old: run "farm deploy" with the new code, and then "farm task retry %s"`
+	return fmt.Sprintf(text, x.attempt.Task)
+}
+
+// fillValue is fillResults for a method, whose only result is the value of the task.
+func (x *execution) fillValue(o *api.Outcome) *outcome.Failure {
+	results := &x.results
+	switch {
+	case x.method.answer != "":
+		return &outcome.Failure{Kind: outcome.Error, Message: x.method.answer}
+	case len(results.Failed) > 0:
+		return results.Failure(results.Failed[0].Message)
+	case len(results.Missing) > 0:
+		o.ValueMissing = results.Missing[0].Message
+	case results.Type != protocol.NoValue:
+		o.Value = results.JSON[0]
+	}
+	o.Encoded = results.Encoded
+	return nil
+}
+
+// sealMethod is Seal for a method that has succeeded. It adds the changes and the large messages.
+func (x *execution) sealMethod(c *api.Complete) attempts.Report {
+	var arguments []chunk.Chunk
+	var f *outcome.Failure
+	if !x.attempt.InSprint {
+		arguments, f = x.cfg.Namespaces.AttachArguments(c.Submits)
+	}
+	if f != nil {
+		return x.attempt.Seal(x.attempt.NewReport(), f)
+	}
+	report := x.attempt.Seal(c, nil)
+	if c.Ending == api.Ending_SUCCESS {
+		report.Chunks = append(report.Chunks, arguments...)
+		c.Removes = x.method.removes
+		c.VotesToStop = x.method.votesToStop
+		x.subtasks.addTo(c)
+		report.Process, report.Kept, report.Held = x.process, x.method.kept, x.process.heldBytes
+		report.Resident, report.Fresh = x.process.meter.Growth(), x.process.meter.FreshPrivate
+		if !c.Removes {
+			x.method.addChanges(&report, x.process.receiver)
+		}
+	}
+	return report
+}
+
+// misleads reports whether the process has changes that a report does not commit.
+func (x *execution) misleads(report attempts.Report) bool {
+	hasChanges := x.method != nil && (x.method.succeeded || x.method.hasKeeper)
+	return hasChanges && report.GetEnding() != api.Ending_SUCCESS
+}
+
+// settle records the namespace of a process after the end of its attempt. applied reports whether the namespace has taken
+// the report. The caller must hold the lock.
+func (r *receiver) settle(m *methodCall, ns *attempts.CachedNamespace, applied bool) {
+	r.namespace, ns.ReadsApart = ns, !r.lendable
+	if m.succeeded {
+		r.binding = schema.Binding{Types: r.binding.Types, Instances: r.binding.Instances}
+		r.bound, r.declarations = applied, ns.DeclarationsHash
+	}
+}

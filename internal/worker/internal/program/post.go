@@ -1,0 +1,51 @@
+package program
+
+import (
+	"cmp"
+
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
+	"farm/internal/namespace/subtask"
+	"farm/internal/program/protocol"
+	"farm/internal/work/taskopts"
+)
+
+// postBytes exceeds the size of a post in a report, without its arguments and grants.
+const postBytes = protocol.MaxPostNames + 8*protocol.MaxPostArguments + 128
+
+// postsOf returns the posts that a task of the attempt can send. None of them can exceed a limit of accept.
+func (x *execution) postsOf(task string) protocol.Posts {
+	const grantFraming = 4
+	size := postBytes
+	for _, grant := range x.attempt.Assign.Grants {
+		size += len(grant) + grantFraming
+	}
+	most := taskopts.MaxMessages
+	if x.request.Job != "" {
+		most = taskopts.MaxSubmissions
+	}
+	prefix, plainIDs := taskopts.ChildPrefix(cmp.Or(x.attempt.Assign.SubtaskBase, task))
+	return protocol.Posts{Count: min(most, plainIDs, taskopts.MaxSubmissionBytes/size), IDPrefix: prefix}
+}
+
+// post handles protocol.FramePost. It makes all checks of send, because the worker does not trust the process.
+func (x *execution) post(body []byte) error {
+	r := wire.NewReader(body)
+	t := subtask.Task{Namespace: r.String(), Call: r.String()}
+	count := r.Count()
+	if count > protocol.MaxPostArguments {
+		return frame.ErrInvalid
+	}
+	t.Encoded = make([][]byte, count)
+	for i := range t.Encoded {
+		if repeats := r.Bool(); !repeats {
+			x.subtasks.posted[i] = r.Bytes()
+		}
+		t.Encoded[i] = x.subtasks.posted[i]
+	}
+	if r.Done() != nil {
+		return frame.ErrInvalid
+	}
+	_, err := x.acceptMessage(&t, nil)
+	return err
+}

@@ -1,0 +1,285 @@
+package program
+
+import (
+	"errors"
+	"fmt"
+	"math/bits"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"farm/internal/agent"
+	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/wire/frame"
+	"farm/internal/program/protocol"
+	"farm/internal/sandbox"
+	"farm/internal/sandbox/confine"
+	"farm/internal/sandbox/procfs"
+	"farm/internal/work/round"
+	"farm/internal/worker/internal/outcome"
+	"farm/internal/worker/internal/runner"
+	"farm/internal/worker/internal/subprocess"
+	"farm/internal/worker/internal/workdir"
+)
+
+// subject names the user's code in errors, and is its os.Args[0].
+const subject = "program"
+
+// process is a running program with its folder. One goroutine at a time uses it; the others only interrupt its link
+// and measure its child.
+type process struct {
+	identity         identity
+	executable       *workdir.Cached
+	folder           *workdir.Folder
+	receiver         *receiver // nil unless it calls methods, and while a shared process waits
+	supplement       int64     // see supplement.go
+	widestSupplement int64     // the largest supplement that it could have used so far
+	measures         bool      // it has announced a phase
+	sharing
+
+	witness *sandbox.Witness // older than child
+	child   *sandbox.Process
+	link    *subprocess.Link
+	area    []byte // nil unless it calls methods, see area.go
+	places  round.Pipe
+	output  *subprocess.Output
+	meter   *subprocess.Meter
+	entry   *agent.Entry // nil unless it calls methods
+
+	ready        bool              // it has sent its first frame
+	canYield     bool              // its runtime knows Request.YieldAfter
+	canKeep      bool              // its runtime knows Method.Keep
+	knowsLetters bool              // its runtime knows Method.Further
+	knowsArea    bool              // its runtime knows protocol.FrameRequestInArea
+	keeps        bool              // its fields have changes that it has not encoded, see draft.go
+	death        *subprocess.Death // nil while it lives
+	killed       bool              // a signal that the worker has not sent has ended it
+	killsBefore  uint64            // result of confine.MemoryKills at its start
+	cpu          time.Duration     // its processor time up to which attempts have reported it
+	tidy         bool              // it claims that its folder needs no preparation for a task without input files
+	lingering    bool              // as in its last response
+	ignoresStops bool              // as in the response of its present exchange
+	hidesTemp    bool              // it claims that TMPDIR lacks files of earlier calls
+	grown        bool              // its calls have left it with much memory
+	hasContext   bool              // it claims that its present call has a context
+	requests     uint64            // number of the last one
+	gather       frame.Gather      // for requests
+	buf          []byte            // for requests
+
+	// The worker watches the folder whenever it does not use it itself, also between tasks.
+	fileBytes   int64                 // as in Config
+	isOneOfMany bool                  // it calls methods, and can have no child that writes while it is idle
+	stopWatch   func()                // nil while it does not
+	hiddenAt    time.Time             // when watch has last measured the deleted files
+	exceeded    atomic.Pointer[error] // the program has written too much, and was killed
+
+	reads atomic.Uint64 // counts the beginning and the end of each wait for a frame of a call
+
+	// The agent's lock guards these fields.
+	isIdle     bool
+	idleSince  time.Time
+	draft      attempts.DraftRef // of its last call in a stretch
+	inOwnSlot  bool              // its last call had a slot of its deployment
+	sample     sandbox.Usage     // the last one
+	sampleCalm procfs.Calm
+}
+
+// start starts the child of a process that has its executable and its folder.
+func (x *execution) start(p *process) (err error) {
+	if p.witness, err = x.Witness(); err != nil {
+		return err
+	}
+	home, err := x.attempt.MakeHome(x.ctx, x.cfg.Dir, p.folder)
+	if err != nil {
+		return err
+	}
+	pipes, err := subprocess.NewPipes(x.Stored.KeptOutput())
+	if err != nil {
+		return err
+	}
+	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
+		ExactReplies: true, ReadsWhole: true, Memory: x.memory, Borrows: true, ReadsSignals: true}
+	p.isOneOfMany = x.method != nil && x.cfg.Plain == nil
+	files := []*os.File{pipes.Requests, pipes.Responses}
+	if x.method != nil {
+		var area *os.File
+		area, p.area = newArea()
+		if area != nil {
+			defer area.Close()
+			files = append(files, area)
+		}
+	}
+	p.killsBefore = confine.MemoryKills()
+	p.child, err = sandbox.StartProgram(sandbox.Program{
+		Path: p.executable.Path,
+		Args: append([]string{subject}, x.attempt.Work.Argv...),
+		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Scratch(), "HOME=" + home,
+			fmt.Sprint("GOMAXPROCS=", x.processors()), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory+p.widestSupplement))},
+		Folders: []string{p.folder.Path(), p.folder.Temp()},
+		Grants:  x.grants,
+		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
+		Files:     files,
+		FileBytes: x.cfg.FileBytes,
+		OneOfMany: p.isOneOfMany,
+		Plain:     x.cfg.Plain != nil,
+		Limits:    x.sandboxLimits(p, p.widestSupplement),
+	})
+	if err := pipes.Started(err); err != nil {
+		return err
+	}
+	p.link, p.output, p.meter = pipes.Link, pipes.Output, subprocess.NewMeter(p.child.Reader())
+	p.fileBytes, p.hiddenAt = x.cfg.FileBytes, time.Now()
+	return nil
+}
+
+// explain returns the error of an attempt whose process cannot start.
+func (x *execution) explain(err error, p *process) error {
+	e, ok := errors.AsType[*sandbox.StartError](err)
+	if !ok {
+		return err
+	}
+	f := &outcome.Failure{Kind: outcome.Crash, Message: fmt.Sprintf("the program cannot start on linux/%s: %v", runtime.GOARCH, e.Err), Permanent: true}
+	switch e.Err {
+	case syscall.ENOEXEC, syscall.E2BIG, syscall.EINVAL: // the task has named this architecture, so no worker would do better
+		return runner.TaskError{Failure: f}
+	case syscall.ENOENT:
+		if _, err := os.Stat(p.executable.Path); err != nil { // a cleaner has emptied the cache
+			return err
+		}
+		f.Advice = "its loader is missing: install the C library there, or build the program without cgo"
+		return runner.Unfit(f)
+	}
+	return err
+}
+
+// maxStackBytes is the greatest stack that the Go runtime permits.
+const maxStackBytes = 1 << 30
+
+// stackBytes returns the limit of each goroutine's stack. Go doubles a full stack by copying it, so a stack with
+// all its predecessors needs twice its size.
+func (x *execution) stackBytes() int {
+	half := uint64(min(max(x.memory/2, 1), maxStackBytes))
+	return max(1<<(bits.Len64(half)-1), x.cfg.Limits.StackBytes)
+}
+
+// watch begins to limit the size of the program's folder. Further calls have no effect until ownFolder.
+func (p *process) watch() {
+	if p.stopWatch != nil {
+		return
+	}
+	exceeded := func(err error) {
+		p.exceeded.Store(&err)
+		p.child.Kill()
+	}
+	if err := p.folder.CheckUse(p.child.HiddenBytes); err != nil {
+		exceeded(err)
+	}
+	var calm procfs.Calm
+	isCalm := func() bool { return p.isOneOfMany && calm.Lasts(p.meter.CPU()) }
+	p.stopWatch = p.folder.WatchUnless(isCalm, p.child.HiddenBytes, exceeded)
+	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file
+		p.hiddenAt = time.Now()
+		if p.fileBytes > 0 && p.child.HiddenBytes() > p.fileBytes {
+			exceeded(&workdir.TaskError{Err: fmt.Errorf("the program keeps more than %d MiB of deleted files open (--folder-size)", p.fileBytes>>20)})
+		}
+	}
+}
+
+// ownFolder ends the watch, and returns the folder for the worker's use.
+func (p *process) ownFolder() *workdir.Folder {
+	if p.stopWatch != nil {
+		p.stopWatch()
+		p.stopWatch = nil
+	}
+	return p.folder
+}
+
+// prepareForPool prepares a process for the pool. It reports whether the process can be used again.
+func (p *process) prepareForPool() bool {
+	if p.death != nil || !p.tidy && p.ownFolder().Clean() != nil {
+		return false
+	}
+	p.watch()
+	return true
+}
+
+// Sample implements runner.Process.
+func (p *process) Sample() (cpu time.Duration, memory int64) {
+	if p.isOneOfMany {
+		p.sample.CPU = p.meter.CPU() // it shows when a waiting call wakes up
+	}
+	if !p.isOneOfMany || !p.sampleCalm.Lasts(p.sample.CPU) {
+		p.sample = p.child.Usage()
+	}
+	return p.sample.CPU, p.sample.Memory
+}
+
+// usable reports whether the child has neither ended nor had a signal from outside, which it could remember.
+func (p *process) usable() bool {
+	select {
+	case <-p.child.Done():
+		return false
+	case <-p.witness.Done():
+		return false
+	default:
+		return true
+	}
+}
+
+// kill ends the child, and records its death.
+func (p *process) kill() {
+	if p.death != nil {
+		return
+	}
+	p.child.Usage() // records its peak
+	p.child.Kill()
+	exit := p.child.Wait()
+	status := syscall.WaitStatus(exit.Code << 8)
+	if exit.Signal != 0 {
+		status = syscall.WaitStatus(exit.Signal)
+	}
+	p.death = &subprocess.Death{Status: status, CPU: exit.CPU, Peak: exit.Peak, CrashMessage: p.output.CrashMessage(),
+		MemoryKill: confine.MemoryKills() > p.killsBefore}
+}
+
+// close ends the child, and releases all that the process has.
+func (p *process) close() {
+	if p.child != nil {
+		p.child.Kill()
+		p.child.Wait()
+		p.link.Close()
+		p.output.Close()
+	}
+	p.releaseArea()
+	if p.folder != nil {
+		p.ownFolder().Release()
+	}
+	if p.executable != nil {
+		p.executable.Release()
+	}
+}
+
+// cause returns the failure for a process that has died, or that has broken the protocol.
+func (x *execution) cause(p *process) *outcome.Failure {
+	switch exceeded := p.child.Wait().Exceeded; {
+	case errors.Is(exceeded, sandbox.ErrMemory):
+		return outcome.OutOfMemory(x.memory)
+	case exceeded != nil:
+		return &outcome.Failure{Kind: outcome.Limit, Message: exceeded.Error()}
+	}
+	d := p.death
+	f := d.Describe("the "+subject, x.memory, x.stackBytes())
+	if f.Kind == outcome.Crash {
+		f.Stack = d.Stack()
+	}
+	switch isMain := x.request.Call == ""; {
+	case isMain && !d.BrokeProtocol && d.Status.Exited() && (f.Kind == outcome.Exit || d.Status.ExitStatus() == subprocess.ExitProtocol):
+		f.Kind, f.Message = outcome.Exit, fmt.Sprintf("the program ended with exit status %d", d.Status.ExitStatus())
+	case !p.ready && f.Kind != outcome.Memory:
+		f.Message = "the program failed while it started: " + f.Message
+	}
+	return f
+}

@@ -1,0 +1,100 @@
+package program
+
+import (
+	"fmt"
+
+	"farm/internal/agent"
+	"farm/internal/api"
+	"farm/internal/tables/records"
+	"farm/internal/value/arguments"
+	"farm/internal/work/product"
+)
+
+// The worker converts the products of earlier jobs for the function, so the process gets ordinary inputs. A batch
+// can take several requests: one ends before an input that must not run, and an input with files has a request and a
+// prepared folder of its own. Each input keeps its index, and with it its checkpoint.
+
+// stageCalls has the inputs of an attempt in a stage.
+type stageCalls struct {
+	*agent.Arguments
+	converter *arguments.Converter
+	inherited []product.Files // of the current request
+	// A failure can come from the remains of an earlier request, and then the attempt begins again. Each
+	// request then gets a new process, so that this happens only once.
+	needsNewProcesses bool
+}
+
+// commonJobs identifies the earlier jobs whose files a process keeps in its folder for all inputs.
+func commonJobs(in *api.Assign) (key string) {
+	for _, feed := range in.Feeds {
+		if feed.All {
+			key += fmt.Sprintln(feed.Job, feed.Created)
+		}
+	}
+	return key
+}
+
+// readProducts sets x.stage if the attempt has feeds.
+func (x *execution) readProducts() error {
+	a := &x.attempt
+	if len(a.Assign.Feeds) == 0 {
+		return nil
+	}
+	parameters, err := records.DecodeType(a.JobSpec.GetInputType())
+	if err != nil {
+		return product.Errorf(product.Unusable, "the job does not describe the parameters of %.100s (%v): submit the stage with the source of its program", x.request.Call, err)
+	}
+	list, err := x.Agent.ReadArguments(x.ctx, a.Attempt, agent.Wanted{Results: !parameters.TakesNothing(), Files: true})
+	if err != nil {
+		return err
+	}
+	a.Refused = list.Refused
+	x.stage = &stageCalls{Arguments: list, converter: arguments.NewConverter(&list.Stage, parameters, x.request.Strict)}
+	return nil
+}
+
+// requestNextProducts puts the next inputs into the request, and lets those before them fail that cannot run. It
+// reports false if no input is left.
+func (x *execution) requestNextProducts() bool {
+	s, q := x.stage, &x.request
+	q.Inputs, q.Exact, s.inherited = nil, nil, nil
+	bytes := 0
+	for i := len(x.results.JSON); i < len(s.Inputs) && bytes < product.MaxBatchBytes && s.inherited == nil; i++ {
+		if len(q.Inputs) > 0 && s.Files[i] != nil {
+			break
+		}
+		input, err := s.converter.Convert(s.Inputs[i])
+		if err != nil && len(q.Inputs) > 0 {
+			break
+		}
+		if err != nil {
+			x.results.AddError(err.Error())
+			continue
+		}
+		if input.Exact != nil {
+			q.Exact = append(append(q.Exact, make([][]byte, len(q.Inputs)-len(q.Exact))...), input.Exact)
+		}
+		q.Inputs, s.inherited = append(q.Inputs, input.JSON), s.Files[i]
+		bytes += len(input.JSON) + len(input.Exact)
+	}
+	q.Skipped = len(x.results.JSON)
+	return len(q.Inputs) > 0
+}
+
+// hasFurtherInputs reports whether an input has no outcome yet.
+func (x *execution) hasFurtherInputs() bool {
+	if x.stage != nil {
+		return len(x.results.JSON) < len(x.stage.Inputs)
+	}
+	return len(x.request.Inputs) > 0
+}
+
+// keepsProcess reports whether the next request can go to the same process. s can be nil.
+func (s *stageCalls) keepsProcess() bool { return s != nil && !s.needsNewProcesses }
+
+// distrustProcesses ends keepsProcess. s can be nil.
+func (s *stageCalls) distrustProcesses() {
+	if s != nil {
+		s.needsNewProcesses = true
+	}
+}

@@ -1,0 +1,141 @@
+package program
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+	"farm/internal/program/protocol"
+	"farm/internal/work/kinds"
+	"farm/internal/worker/internal/outcome"
+	"farm/internal/worker/internal/subprocess"
+)
+
+// A read is the call of a method on the agent's copy of the committed namespace. If it takes turns with
+// the calls, it uses their object in a shared process. Otherwise the copy has an object of its own. A
+// large copy has the identity of its namespace, and so gets the process of the calls. Nothing that the
+// process sends changes receiver.held.
+//
+// Reads and calls never share a cache. A small object with a cache has a copy for its reads, so that
+// they need not wait. In a large object, the process exchanges the caches (switchCaches in package host).
+
+const (
+	// readGrace is the time for which the method of a discarded read can run.
+	readGrace = 500 * time.Millisecond
+	// readGraceCheck is the time between two looks at a discarded read.
+	readGraceCheck = 100 * time.Millisecond
+)
+
+// objectKey returns the namespace whose object the attempt uses. The caller must hold the lock.
+func (x *execution) objectKey() *attempts.CachedNamespace {
+	if lender := x.attempt.Lender; lender != nil && lender.Items != nil && !lender.ReadsApart {
+		return lender
+	}
+	return x.attempt.Namespace
+}
+
+// recordRunning records whether the process of a read is in the user's method.
+func (x *execution) recordRunning(runs bool) {
+	switch {
+	case !x.attempt.IsRead():
+	case runs:
+		x.method.runsSince.Store(new(time.Now()))
+	default:
+		x.method.runsSince.Store(nil)
+	}
+}
+
+// discardRead ends an abandoned read that is in the way of other work. That ends its process, with all
+// decoded objects. So a quick method may finish, and so may the loading: otherwise impatient callers
+// would never get an answer from an object that takes long to load. The caller must hold the lock.
+func (x *execution) discardRead() {
+	since := x.method.runsSince.Load()
+	isSlow := since != nil && time.Since(*since) >= readGrace
+	if isSlow || x.Closing() || x.ctx.Err() != nil {
+		x.interrupt(subprocess.Discarded)
+		return
+	}
+	time.AfterFunc(readGraceCheck, func() {
+		x.Agent.Lock()
+		defer x.Agent.Unlock()
+		x.discardRead()
+	})
+}
+
+// refuseWrite is handle for the frames that a read must not send. It reports whether the frame is
+// one of them. The method can go on, because the end of its process would make calls load again.
+func (c *exchange) refuseWrite(t byte, body []byte) (refused bool, err error) {
+	var deed string
+	switch t {
+	case protocol.FrameStore:
+		var change protocol.Change
+		change, err = protocol.ReadChange(body)
+		deed = fmt.Sprintf("changed the field %.200s", strings.Join(change.Unit, ", "))
+		c.method.changesField = c.method.forbidden == "" || c.method.changesField
+	case protocol.FrameRemove:
+		deed = "removed its namespace"
+	case protocol.FrameSend, protocol.FrameSubmit:
+		deed, err = "sent a message or a task", c.link.Reply(protocol.FrameReply, []byte("unsent"), nil)
+	case protocol.FrameCancelTimer:
+		deed, err = "cancelled a timer", c.link.Reply(protocol.FrameReply, nil, nil)
+	case protocol.FrameCheckpoint:
+		err = &refusal{failure: c.writingRead("used a checkpoint")}
+	default:
+		return false, nil
+	}
+	c.method.forbidden = cmp.Or(c.method.forbidden, deed)
+	return true, err
+}
+
+// writingRead returns the failure of a read that has done more than reading.
+func (x *execution) writingRead(deed string) *outcome.Failure {
+	advice := "correct the method, or make an ordinary call"
+	if x.method.changesField {
+		advice = "work on a clone, or make an ordinary call; append and proto.Marshal also write to their argument"
+	}
+	return &outcome.Failure{Kind: outcome.NotAllowed, Permanent: true,
+		Message: fmt.Sprintf("%s has %s, which a read must not do, so farm has discarded that", x.request.Call, deed),
+		Advice:  advice}
+}
+
+// reportRead is report for a read. The result travels in the report, because an upload would write to the log.
+func (x *execution) reportRead(f *outcome.Failure) attempts.Report {
+	var result api.Outcome
+	if f == nil && x.method.forbidden != "" {
+		f = x.writingRead(x.method.forbidden)
+	}
+	if f == nil {
+		f = x.fillValue(&result)
+	}
+	if f == nil && x.resultBytes > kinds.MaxReadResult {
+		f = &outcome.Failure{Kind: outcome.Limit, Permanent: true, Advice: "return a part, or make an ordinary call",
+			Message: fmt.Sprintf("the result has %d bytes, the limit for a read is %d", x.resultBytes, kinds.MaxReadResult)}
+	}
+	report := x.attempt.Seal(x.attempt.NewReport(), f)
+	if o := report.Outcome; f == nil {
+		o.Value, o.ValueMissing, o.Encoded = result.Value, result.ValueMissing, result.Encoded
+	}
+	return report
+}
+
+// settleRead is settle after a read. The caller must hold the lock.
+func (x *execution) settleRead(r *receiver) {
+	m, copied := x.method, x.attempt.Namespace
+	if lender := x.attempt.Lender; lender != nil && !r.lendable { // no call has run with this code yet
+		lender.ReadsApart = true
+	}
+	// The process of a large object ends with its namespace, which outlasts the copy.
+	hasNamespace := r.namespace != nil && r.namespace.Items != nil
+	switch isSmall := copied.ItemBytes <= maxSharedBytes; {
+	case isSmall && x.objects.byNamespace[x.objectKey()] == nil:
+		r.namespace = x.objectKey()
+	case isSmall, !hasNamespace: // a call can have decoded the object again meanwhile
+		r.namespace = copied
+	}
+	if m.binds > 0 {
+		r.bound, r.boundByRead, r.declarations = true, true, m.declarations
+	}
+}

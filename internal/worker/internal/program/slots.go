@@ -1,0 +1,238 @@
+package program
+
+import (
+	"slices"
+	"time"
+
+	"farm/internal/agent"
+	"farm/internal/agent/attempts"
+)
+
+// A deployment can have many more slots than the worker has processors, for calls that wait for other servers. This file
+// decides how many of those slots the worker fills. The caller of each function must hold the agent's lock.
+//
+// Only as many calls of the deployment compute at once as the worker has ordinary slots. A call counts as computing until a
+// probe finds its process asleep (probe.go). So quick calls stay in a few warm processes, however many slots they have.
+//
+// Each call also needs open files, and as much memory as the recent calls of its method.
+// The first call of a deployment can always start, as in an ordinary slot.
+
+const (
+	// leastCallBytes is the least memory with which a call counts.
+	leastCallBytes = 8 << 20
+	// memoryPart divides the free memory of the worker. The rest is for calls that grow beyond their predecessors, and for
+	// the ordinary slots.
+	memoryPart = 2
+	// peakTime is the least time for which the peak of a call counts for later calls.
+	peakTime = time.Minute
+	// trustedCalls is the number of calls of a method that count as waiting at once, after a probe has found one asleep.
+	// A probe for each call would limit their rate. They only take processes that exist.
+	trustedCalls = 32
+)
+
+// ownSlots is the state of a deployment with slots.
+type ownSlots struct {
+	calls     []*execution
+	computing int            // calls that do not count as waiting
+	trusted   map[string]int // by method, see trustedCalls
+	refused   bool           // a call has not started since the last probe, because others compute
+
+	peaks     map[string]*peak // by method
+	peakSince time.Time
+	shortage  shortage
+}
+
+// peak is the most memory that a call of a method has needed, in bytes.
+type peak struct {
+	recent  int64 // since ownSlots.peakSince
+	earlier int64 // in the peakTime before
+}
+
+// callBytes returns the memory that the worker expects for a call of the method. p can be nil.
+func (p *peak) callBytes() int64 {
+	if p == nil {
+		return leastCallBytes
+	}
+	return max(p.recent, p.earlier, leastCallBytes)
+}
+
+func (p *peak) raise(bytes int64) { p.recent = max(p.recent, bytes) }
+
+// slotUse is the part of an execution that only a call in the slots of a deployment has. The agent's lock guards it.
+type slotUse struct {
+	slots *ownSlots // nil for other attempts, and after the end
+	waits bool
+	cpu   time.Duration // of its process, when it was last seen to wait
+
+	peak      *peak // of its method
+	resident  int64 // memory of its process, when it was last seen
+	inherited int64 // the part of it that earlier calls have left
+}
+
+// bytes returns the memory with which a running call counts.
+func (u *slotUse) bytes() int64 { return max(u.peak.callBytes(), u.resident) }
+
+// measure records the memory of the call's process. A small call can get a process that still has the
+// garbage of a large one, so only the growth counts for its method.
+func (u *slotUse) measure(resident int64) {
+	u.resident = resident
+	u.peak.raise(resident - u.inherited)
+}
+
+// prepareInSlots is Prepare for a call in the slots of its deployment. It returns nil if the call must wait.
+func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
+	name, method := a.Assign.Deployment, a.Work.Call
+	s := e.own[a.Assign.Pool]
+	if s == nil {
+		s = &ownSlots{trusted: map[string]int{}, peaks: map[string]*peak{}, peakSince: time.Now()}
+		e.own[a.Assign.Pool] = s
+	}
+	isWarm := func(p *process) bool { return p.identity.isShared() && p.identity.deployment == name }
+	isTrusted := s.trusted[method] > 0 && slices.ContainsFunc(e.idle, isWarm)
+	if !isTrusted && s.computing >= e.cfg.Slots {
+		s.refused = true
+		e.planProbe()
+		return nil
+	}
+	if len(s.calls) > 0 && !e.holdsAnother(name, method, s) {
+		return nil
+	}
+	if isTrusted {
+		s.trusted[method]--
+	}
+	if s.peaks[method] == nil {
+		s.peaks[method] = &peak{}
+	}
+	return &execution{Executor: e, use: slotUse{slots: s, waits: isTrusted, peak: s.peaks[method]}}
+}
+
+// spareCapacity returns the number of processes and the memory that the calls in the slots of all deployments leave.
+func (e *Executor) spareCapacity() (processes int, bytes int64) {
+	var calls int
+	var used int64
+	for _, s := range e.own {
+		calls += len(s.calls)
+		for _, x := range s.calls {
+			used += x.use.bytes()
+		}
+	}
+	return e.slotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, used)/memoryPart - used
+}
+
+// holdsAnother reports whether the worker has the memory and the files for one more call of a method.
+// Otherwise it records the shortage.
+func (e *Executor) holdsAnother(name, method string, s *ownSlots) bool {
+	processes, bytes := e.spareCapacity()
+	lacksMemory := bytes < s.peaks[method].callBytes()
+	if !lacksMemory && processes > 0 {
+		return true
+	}
+	s.shortage.refuse(name, method, lacksMemory)
+	return false
+}
+
+// takeSlot counts a call that has looked for a waiting process.
+func (x *execution) takeSlot() {
+	s := x.use.slots
+	if s == nil {
+		return
+	}
+	s.calls = append(s.calls, x)
+	if x.process == nil {
+		x.use.waits = false
+		x.trimIdle()
+	} else {
+		x.use.cpu = x.process.cpu
+		x.use.resident = x.process.meter.Resident()
+		x.use.inherited = max(x.use.resident-x.process.meter.Fresh.Resident, 0)
+		x.process.sample.Memory = x.use.resident // the last sample belongs to an earlier call
+	}
+	if !x.use.waits {
+		s.computing++
+	}
+}
+
+// leaveSlot is the opposite of takeSlot.
+func (x *execution) leaveSlot() {
+	s := x.use.slots
+	if s == nil {
+		return
+	}
+	i := slices.Index(s.calls, x)
+	s.calls = slices.Delete(s.calls, i, i+1)
+	x.use.peak.raise(max(x.attempt.Usage.GetPeakMemory(), leastCallBytes))
+	if !x.use.waits {
+		s.computing--
+	}
+	x.use = slotUse{}
+}
+
+// trimIdle ends the processes from the slots of deployments that have waited longest, until the others fit beside the calls.
+// The newest one stays, like the process of an ordinary slot.
+func (e *Executor) trimIdle() {
+	processes, bytes := e.spareCapacity()
+	left := 0
+	for _, p := range e.idle {
+		if p.inOwnSlot {
+			left++
+			bytes -= p.meter.Resident()
+		}
+	}
+	e.dropIdle(func(p *process) bool {
+		fits := left <= processes && bytes >= 0
+		if !p.inOwnSlot || fits || left == 1 {
+			return false
+		}
+		left--
+		bytes += p.meter.Resident()
+		return true
+	})
+}
+
+// reviewSlots follows the memory and the processor time of the running calls, and forgets what is old.
+func (e *Executor) reviewSlots(now time.Time) {
+	for name, s := range e.own {
+		for _, x := range s.calls {
+			x.review()
+		}
+		if now.Sub(s.peakSince) < peakTime {
+			continue
+		}
+		s.agePeaks()
+		s.peakSince = now
+		if len(s.peaks) == 0 {
+			delete(e.own, name)
+		}
+	}
+	e.trimIdle()
+	e.reportShortages(now)
+}
+
+// agePeaks begins the next peakTime, and forgets the methods that have had no call in the last one.
+func (s *ownSlots) agePeaks() {
+	for _, x := range s.calls {
+		x.use.peak.raise(leastCallBytes)
+	}
+	for method, p := range s.peaks {
+		if p.recent == 0 {
+			delete(s.peaks, method)
+		}
+		p.earlier, p.recent = p.recent, 0
+	}
+}
+
+// review records the last sample of a call. A call that has woken up counts as computing again.
+func (x *execution) review() {
+	const awakeCPU = 2 * time.Millisecond
+	p, s := x.process, x.use.slots
+	if p == nil {
+		return
+	}
+	if p.sample.Memory > 0 { // a new process has no sample yet
+		x.use.measure(p.sample.Memory)
+	}
+	if x.use.waits && p.sample.CPU-x.use.cpu > awakeCPU {
+		x.use.waits = false
+		s.computing++
+	}
+}

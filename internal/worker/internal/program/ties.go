@@ -1,0 +1,87 @@
+package program
+
+import (
+	"fmt"
+	"slices"
+
+	"farm/internal/api"
+	"farm/internal/base/text"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
+	"farm/internal/namespace"
+	"farm/internal/program/protocol"
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
+	"farm/internal/worker/internal/outcome"
+)
+
+// maxMisfit is the greatest size of the reason why a message does not fit, in bytes.
+const maxMisfit = 1 << 10
+
+// ties has what a report says about its subtasks, as in api.Complete.
+type ties struct {
+	timers  []*api.TimerChange
+	replies []string
+	misfits []*api.Misfit
+}
+
+func (t *ties) addTo(c *api.Complete) {
+	c.Timers, c.Replies, c.Misfits = t.timers, t.replies, t.misfits
+}
+
+// describeTies tells the program whether its call is a request or a reply.
+func describeTies(m *protocol.Method, in *api.Assign) {
+	end := in.RepliesTo
+	m.IsRequest = in.IsRequest
+	m.RepliesTo = protocol.RequestEnd{Request: end.GetRequest(), Error: end.GetError(), Unanswered: end.GetUnanswered()}
+}
+
+// recordEnvelope records the envelope of a subtask that has been accepted.
+func (x *execution) recordEnvelope(m *api.Submit, e protocol.Envelope) error {
+	s := &x.subtasks
+	if e.Misfit != "" {
+		s.misfits = append(s.misfits, &api.Misfit{Namespace: m.Namespace, Reason: text.Clip(text.Valid(e.Misfit), maxMisfit)})
+	}
+	switch {
+	case e.Timer != "":
+		return x.changeTimer(e.Timer, m.Id)
+	case !e.IsReply:
+		return nil
+	}
+	i := slices.IndexFunc(s.list, func(request *api.Submit) bool { return slices.Contains(m.After, request.Id) })
+	if i < 0 {
+		return frame.ErrInvalid
+	}
+	for _, task := range []*api.Submit{s.list[i], m} {
+		task.Needs = kinds.WithLevel(task.Needs, kinds.RepliesLevel)
+	}
+	s.replies = append(s.replies, m.Id)
+	return nil
+}
+
+// cancelTimer handles FrameCancelTimer.
+func (c *exchange) cancelTimer(body []byte) error {
+	r := wire.NewReader(body)
+	input, name := r.Uint(), r.String()
+	if r.Done() != nil || input != 0 {
+		return frame.ErrInvalid
+	}
+	if err := c.changeTimer(name, ""); err != nil {
+		return err
+	}
+	return c.link.Reply(protocol.FrameReply, nil, nil)
+}
+
+// changeTimer gives the name of a timer to a subtask, or to none if the ID is empty.
+func (x *execution) changeTimer(name, id string) error {
+	if err := names.ID.Check("name of a timer", name); err != nil {
+		return &refusal{failure: outcome.FailureOf(outcome.Invalid, err, true)}
+	}
+	s := &x.subtasks
+	if len(s.timers) == namespace.MaxSubmissions {
+		err := fmt.Errorf("the method changes more than %d named timers, which is the limit", namespace.MaxSubmissions)
+		return &refusal{failure: outcome.FailureOf(outcome.Limit, err, true)}
+	}
+	s.timers = append(s.timers, &api.TimerChange{Name: name, Task: id})
+	return nil
+}

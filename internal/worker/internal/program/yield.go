@@ -1,0 +1,34 @@
+package program
+
+import (
+	"time"
+
+	"farm/internal/program/protocol"
+	"farm/internal/work/taskopts/batches"
+)
+
+// A slow batch ends between two inputs, as package batches explains. The process watches the time,
+// because the worker does not see each input. A batch can need several processes, for example after
+// a panic, and they share that time. It begins when the first process has run its init functions.
+
+// planYield tells the next request how much time is left.
+func (c *exchange) planYield() {
+	after := batches.YieldAfter(c.attempt.Assign, c.attempt.Work)
+	if after == 0 || !c.canYield {
+		return
+	}
+	if c.yieldAt.IsZero() {
+		c.yieldAt = time.Now().Add(after)
+	}
+	c.request.YieldAfter = max(time.Until(c.yieldAt), time.Nanosecond)
+}
+
+// yields reports whether the attempt leaves its remaining inputs to other tasks.
+func (x *execution) yields() bool {
+	return !x.yieldAt.IsZero() && !time.Now().Before(x.yieldAt)
+}
+
+// mayEndEarly reports whether a response may lack the results of the last inputs.
+func (x *execution) mayEndEarly(resp *protocol.Response) bool {
+	return len(resp.Results) > 0 && (resp.Spent || x.yields())
+}

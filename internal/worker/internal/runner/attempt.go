@@ -1,0 +1,125 @@
+package runner
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"farm/internal/agent"
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+	"farm/internal/base/wire"
+	"farm/internal/sandbox"
+	"farm/internal/worker/internal/subprocess"
+	"farm/internal/worker/internal/workdir"
+)
+
+// Attempt is an attempt between Base.Begin and its End. The goroutine that runs it owns the exported fields.
+type Attempt struct {
+	*attempts.Attempt
+	Grant agent.Grant
+
+	// The executor fills these fields for the report.
+	Stdout, Stderr subprocess.Capture
+	Usage          *api.Usage       // nil if nothing has run
+	Lost           workdir.Created  // the files that the code has created, if the task keeps none
+	Notice         string           // a sentence that the user should read once for each job
+	Reserved       int64            // bytes of the budget that the result uses
+	Ran            bool             // its code has begun
+	Witness        *sandbox.Witness // that of its last process; can be nil
+
+	// Refused has the errors of the inputs that lack a product of an earlier job, by their index. The executor lets
+	// these inputs fail without a call, and Seal gives them these errors.
+	Refused map[int]*api.TaskError
+
+	slow      []*api.SlowStep // see RecordWhole
+	base      *Base
+	execution attempts.Execution
+
+	// The agent's lock guards these fields.
+	process    Process // nil unless the attempt is watched
+	output     *subprocess.Output
+	countedCPU time.Duration // processor time of the process up to which the use of the worker has it
+	held       bool          // it counts for Agent.Hold
+}
+
+// Process is a process, or a tree of processes, that runs an attempt.
+type Process interface {
+	// Sample returns the processor time of its whole life, and its present memory in bytes. It can kill a process that
+	// exceeds its memory. The caller holds the agent's lock, so it must not wait.
+	Sample() (cpu time.Duration, memory int64)
+}
+
+// Watch lets each tick measure a process and send its output. cpuBefore is the processor time that the process has
+// used for other attempts. The caller must hold the lock.
+func (r *Attempt) Watch(p Process, output *subprocess.Output, cpuBefore time.Duration) {
+	r.process, r.output, r.countedCPU = p, output, cpuBefore
+	r.unhold() // its code goes on in another process
+}
+
+// Unwatch ends Watch. cpu is the final result of Process.Sample. The caller must hold the lock.
+func (r *Attempt) Unwatch(cpu time.Duration) {
+	r.countCPU(cpu)
+	r.process, r.output = nil, nil
+}
+
+// countCPU adds the processor time of the process up to the given total to the use of the worker.
+func (r *Attempt) countCPU(total time.Duration) {
+	r.base.usedCPU += max(total-r.countedCPU, 0)
+	r.countedCPU = max(total, r.countedCPU)
+}
+
+// Timeout returns the timeout of the task, or usual if it has none.
+func (r *Attempt) Timeout(usual time.Duration) time.Duration {
+	return cmp.Or(time.Duration(max(r.Assign.Timeout, 0)), usual)
+}
+
+// NumberForCode returns the number of the attempt as its code sees it. Attempts with other inputs do not count.
+func (r *Attempt) NumberForCode() uint32 { return r.Number - min(r.Work.DividedAfter, r.Number-1) }
+
+// SharedFiles returns the bundle that the task or its job shares, or nil.
+func (r *Attempt) SharedFiles() *api.Manifest {
+	return cmp.Or(r.Assign.GetAttached().GetShared(), r.JobSpec.GetAttached().GetShared())
+}
+
+// SendProgress passes the body of a child's frame of progress to the leader. It returns an error for an invalid body.
+func (r *Attempt) SendProgress(body []byte) error {
+	in := wire.NewReader(body)
+	progress := &api.Progress{Task: r.Task, Attempt: r.Number, Done: in.Int(), Total: in.Int()}
+	if err := in.Done(); err != nil {
+		return err
+	}
+	if !r.InSprint { // otherwise the leader does not know the attempt
+		r.base.Agent.Progress(progress)
+	}
+	return nil
+}
+
+// End frees the slot of the attempt, and passes its report to the agent. If the report is empty, the task goes back
+// to the farm, which costs no retry. The caller must hold the lock, and then call Agent.Dispatch.
+func (r *Attempt) End(report attempts.Report) {
+	r.leave()
+	if report.Complete == nil {
+		r.base.Agent.Return(r.Attempt)
+		return
+	}
+	r.base.Agent.Finish(r.Attempt, report)
+}
+
+// Unstart is like End, but lets the attempt wait for a slot again. Its code must not have begun, and it must not
+// have been discarded.
+func (r *Attempt) Unstart() {
+	r.leave()
+	r.base.Agent.Unstart(r.Attempt)
+}
+
+// leave is the opposite of Base.Begin.
+func (r *Attempt) leave() {
+	b := r.base
+	i := slices.Index(b.running, r)
+	b.running = slices.Delete(b.running, i, i+1)
+	if r.Grant.Memory > 0 {
+		b.withMemory--
+	}
+	r.unhold()
+}

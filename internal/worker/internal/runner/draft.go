@@ -1,0 +1,48 @@
+package runner
+
+import (
+	"farm/internal/agent/attempts"
+	"farm/internal/worker/internal/outcome"
+)
+
+// draftLostError is the reason why the draft of a namespace cannot continue. Neither the task nor
+// the worker is to blame, so ReportError ends the attempt as DRAFT_LOST.
+type draftLostError string
+
+func (e draftLostError) Error() string { return string(e) }
+
+// DraftLost returns the error for an attempt in a stretch whose loop must repeat its rounds.
+func DraftLost(cause string) error { return draftLostError(cause) }
+
+// Causes of a loss that all executors share.
+const (
+	KeeperEnded    = "the process with the rounds since the last store has ended"
+	KeeperOutgrown = "the rounds since the last store have outgrown the memory of their process"
+	KeeperFailed   = "the variables cannot be stored: "
+)
+
+// KilledInLoop returns the error for an attempt whose process was killed, or nil if the task must
+// fail with f. A loop with stretches survives kills in its ordinary rounds too. But the task can
+// cause them, for example by exhausting the machine, so they are doubtful faults and have a limit.
+func (r *Attempt) KilledInLoop(f *outcome.Failure) error {
+	switch {
+	case r.InStretch():
+		return DraftLost("the process of the task was killed")
+	case r.Assign.Step.GetMayRepeat():
+		return courseError{TaskError{f}, doubtful}
+	}
+	return nil
+}
+
+// Encoded is like Unstart, after the keeper of the attempt's draft has encoded its changes in place
+// of running the attempt. It also accepts an attempt that was discarded meanwhile.
+func (r *Attempt) Encoded(keeper attempts.Process, changes attempts.ItemDelta) {
+	r.base.Budget.Release(r.Reserved) // the cache of namespaces counts the items from now on
+	r.Reserved = 0
+	if r.State != attempts.Running {
+		r.End(attempts.Report{})
+		return
+	}
+	r.leave()
+	r.base.Agent.Encoded(r.Attempt, keeper, changes)
+}

@@ -1,0 +1,207 @@
+package subprocess
+
+import (
+	"sync/atomic"
+	"time"
+
+	"farm/internal/api"
+	"farm/internal/sandbox/procfs"
+)
+
+// This file divides what a child uses among its attempts. Package procfs reads the figures.
+//
+// The kernel records the peak of a child's resident memory. That peak includes garbage of earlier attempts,
+// which the Go runtime keeps for reuse. An attempt therefore counts only with the memory of an unused child, its
+// namespace, and the greater of two amounts: what it has allocated, and the growth of the child.
+
+const (
+	// The worker asks the kernel for the peak only if attempts have allocated smallBytes since the last time, or
+	// if the attempt has used smallCPU. The answer costs as much as a part of a tiny cell.
+	smallBytes = 4 << 20
+	smallCPU   = 2 * time.Millisecond
+	// maxRemains is the most memory of earlier attempts that a child can have mapped for one that asks for memory, in bytes.
+	maxRemains = 256 << 20
+)
+
+// Slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are for the
+// runtime's own records, and half for the remains of earlier attempts.
+func Slack(memory int64) int64 { return 32<<20 + memory/32 }
+
+// Mappable returns the bytes that an attempt with this much memory can map.
+func Mappable(memory int64) int64 { return memory + memory/4 + 96<<20 }
+
+// Size is the memory of a child in bytes. It is zero if the system does not show it.
+type Size struct {
+	Resident int64
+	Mapped   int64 // the part of its address space that counts towards its limit
+}
+
+// exceeds reports whether a size is beyond a limit.
+func (s Size) exceeds(limit Size) bool { return s.Resident > limit.Resident || s.Mapped > limit.Mapped }
+
+// Meter is what the worker remembers about the memory of a child, in bytes. Size, CPU, Sample and Exceeded are safe
+// for concurrent use with the other methods.
+type Meter struct {
+	Fresh        Size  // before the first attempt
+	FreshPrivate int64 // likewise, see Private
+
+	reader    *procfs.Reader
+	floor     int64        // the kernel's peak after the last reset
+	mapped    int64        // at that time
+	files     int64        // the pages of files at that time, which children share
+	grown     int64        // by how much the attempt that has just ended has raised mapped
+	unread    int64        // allocated by ended attempts since the last reset
+	allocated int64        // allocated by the current attempt, as far as the child has reported it
+	sampled   atomic.Int64 // the most resident memory that Sample has seen during the current attempt
+	lent      atomic.Int64 // see Lend
+	exceeded  atomic.Bool  // the child has been beyond the limit of the current attempt
+}
+
+// NewMeter returns the meter of the child that a reader measures.
+func NewMeter(reader *procfs.Reader) *Meter { return &Meter{reader: reader} }
+
+// Ready records the size of a child that waits for its first attempt.
+func (m *Meter) Ready() {
+	m.Fresh = m.Size()
+	m.FreshPrivate = m.Private()
+	m.mapped = m.Fresh.Mapped
+	m.resetPeak(m.Fresh.Resident)
+}
+
+// Size returns the present memory of the child.
+func (m *Meter) Size() Size {
+	resident, mapped := m.reader.Size()
+	return Size{resident, mapped}
+}
+
+// CPU returns the processor time of the child's whole life, or 0 if it has been reaped.
+func (m *Meter) CPU() time.Duration { return m.reader.CPU() }
+
+// resetPeak lowers the kernel's peak, which was high, to the present memory if the system permits that.
+func (m *Meter) resetPeak(high int64) {
+	isReset := m.reader.ResetPeak()
+	private, files := m.reader.Shares()
+	if isReset {
+		high = private + files
+	}
+	m.floor, m.files, m.unread = high, files, 0
+}
+
+// Begin prepares the meter for an attempt.
+func (m *Meter) Begin() {
+	m.allocated, m.grown = 0, 0
+	m.sampled.Store(0)
+	m.exceeded.Store(false)
+}
+
+// Allocated adds bytes that the child has allocated for the attempt.
+func (m *Meter) Allocated(bytes int64) { m.allocated += bytes }
+
+// AllocatedBytes returns the sum of the calls of Allocated for the attempt.
+func (m *Meter) AllocatedBytes() int64 { return m.allocated }
+
+// Resident estimates the resident memory of an idle child.
+func (m *Meter) Resident() int64 { return m.floor + m.unread }
+
+// Lend records that the worker has filled the first bytes of the memory that it shares with only this child. The kernel counts them
+// among the pages of files, although only the end of the child frees them.
+func (m *Meter) Lend(bytes int64) { m.lent.Store(max(m.lent.Load(), bytes)) }
+
+// Private measures the memory that the child shares with no other child. It is safe for concurrent use.
+func (m *Meter) Private() int64 {
+	private, _ := m.reader.Shares()
+	return private + m.lent.Load()
+}
+
+// IdlePrivate estimates the result of Private for an idle child, without asking the kernel.
+func (m *Meter) IdlePrivate() int64 { return max(m.Resident()-m.files, 0) + m.lent.Load() }
+
+// Growth returns the part of Resident that an unused child did not have.
+func (m *Meter) Growth() int64 { return max(m.Resident()-m.Fresh.Resident, 0) }
+
+// Remains returns the bytes that ended attempts have mapped.
+func (m *Meter) Remains() int64 { return max(m.mapped-m.Fresh.Mapped, 0) }
+
+// RecordRemains adds what the present attempt has mapped so far to Remains.
+func (m *Meter) RecordRemains() { m.mapped = m.Size().Mapped }
+
+// SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is the memory for which
+// its task has asked; usual applies if that is 0. kernel is the kernel's limit. An unused child does not count.
+func (m *Meter) SizeLimit(asked, usual, supplement, kernel int64) Size {
+	if asked > 0 {
+		return Size{m.Fresh.Resident + asked + Slack(asked) + supplement, kernel}
+	}
+	return Size{m.Fresh.Resident + usual + supplement, m.Fresh.Mapped + kernel}
+}
+
+// Tolerate raises the first limit of an attempt above the garbage that the child has not returned yet.
+func (m *Meter) Tolerate(limit Size) Size {
+	if m.Resident() > limit.Resident {
+		m.resetPeak(m.Resident())
+		limit.Resident = max(limit.Resident, m.Resident()+Slack(0))
+	}
+	return limit
+}
+
+// Sample measures a busy child, and reports whether it exceeds the limit of its attempt.
+func (m *Meter) Sample(limit Size) (size Size, exceeded bool) {
+	size = m.Size()
+	m.sampled.Store(max(size.Resident, m.sampled.Load()))
+	exceeded = size.exceeds(limit)
+	if exceeded {
+		m.exceeded.Store(true)
+	}
+	return size, exceeded
+}
+
+// CheckPeak records whether a busy child has been beyond a limit. A higher limit for Measure then does not hide that.
+func (m *Meter) CheckPeak(limit Size) {
+	if m.reader.Status().Peak > max(limit.Resident, m.Resident()) {
+		m.exceeded.Store(true)
+	}
+}
+
+// Exceeded reports whether the child has been beyond the limit of the current attempt.
+func (m *Meter) Exceeded() bool { return m.exceeded.Load() }
+
+// Suits reports whether an attempt that asks for this much memory would get it in the child, and no more. The
+// namespace of the child explains so many mapped bytes.
+func (m *Meter) Suits(memory, explained int64) bool {
+	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(Slack(memory)/2, maxRemains)+explained
+}
+
+// Bloated reports whether the child has mapped more than the kernel's limit, or whether the attempt that has just ended
+// has added more than growth to that amount.
+func (m *Meter) Bloated(kernel, growth int64) bool { return m.mapped > kernel || m.grown > growth }
+
+// Measure returns the usage of the attempt that has just ended in the child, and records whether it has exceeded its limit.
+// d is nil if the child lives. cpuBefore is its CPU before the attempt, and held the bytes that it had loaded for it.
+// The limit is zero if the attempt has ended before it reached the child.
+func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Size) *api.Usage {
+	allocated, sampled, base := m.allocated, m.sampled.Load(), m.Fresh.Resident+held
+	if m.Fresh.Resident == 0 {
+		return &api.Usage{} // the system does not show it
+	}
+	if d != nil { // its allocations are unknown
+		high := max(d.Peak, sampled, m.Resident())
+		if high < m.Resident()/8*9 {
+			high = min(high, base+high-m.Resident())
+		}
+		return &api.Usage{Cpu: int64(max(d.CPU-cpuBefore, 0)), PeakMemory: high}
+	}
+	cpu := max(m.CPU()-cpuBefore, 0)
+	if cpu < smallCPU && m.unread+allocated < smallBytes {
+		m.unread += allocated
+		return &api.Usage{Cpu: int64(cpu), PeakMemory: min(m.Resident(), base+allocated)}
+	}
+	status := m.reader.Status()
+	high, mapped := status.Peak, status.Mapped
+	peak := min(high, base+max(allocated, high-m.Resident()))
+	m.mapped, m.grown = mapped, mapped-m.mapped
+	used := Size{Resident: peak, Mapped: mapped}
+	if limit != (Size{}) && used.exceeds(limit) {
+		m.exceeded.Store(true)
+	}
+	m.resetPeak(high)
+	return &api.Usage{Cpu: int64(cpu), PeakMemory: peak}
+}

@@ -1,0 +1,259 @@
+package workdir
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/api"
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/product"
+)
+
+// tempSuffix follows a folder's path in the path of its temporary folder.
+const tempSuffix = ".t"
+
+// bloatedBytes is the size of a directory from which it is not used again. It would stay slow, because some file
+// systems never shrink one.
+const bloatedBytes = 64 << 10
+
+// Folder is the private folder of one call at a time. It is not safe for concurrent use.
+type Folder struct {
+	dir        *Dir
+	path       string
+	mark       string // path of its mark; empty before Mark
+	work, temp stamp  // of the two directories when they were new
+	swept      bool   // no process has had the folder since the last sweep
+	bloated    bool   // see bloatedBytes
+	lasting    *watch // state of CheckUse; nil unless KeepTemp applies
+	emptied    bool   // EmptyTemp applies
+	home       home
+	idleSince  time.Time
+	idleStamps [4]stamp
+
+	sharedKey     string
+	sharedEntries []bundle.Entry
+	shared, input map[string]*placed // by name, also for the folders of files
+	links         map[string]string
+	attributes    bool // as in Contents
+	sweeps        int  // number of the last sweep
+
+	newest      int64 // the greatest change time of the placed files
+	newestLarge int64 // the same for those of at least awaitedBytes
+	clock       int64 // a time of the file system before the call began
+}
+
+// Take returns a folder for the caller alone, if possible one that already has these files of Contents. shared can
+// be nil. The caller must call Prepare before each call, and Release or Remove at the end.
+func (d *Dir) Take(shared *api.Manifest, common ...product.Files) (*Folder, error) {
+	f, err := d.idleOrNew(sharedKeyOf(shared, common))
+	if err == nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.taken[f] = true
+	}
+	return f, err
+}
+
+func (d *Dir) idleOrNew(key string) (*Folder, error) {
+	if f := d.takeIdle(key); f != nil {
+		if f.stamps() == f.idleStamps {
+			return f, nil
+		}
+		f.Remove() // somebody has touched it meanwhile
+	}
+	f := &Folder{dir: d, path: d.newPath(), swept: true}
+	err := f.create()
+	if errors.Is(err, fs.ErrNotExist) { // somebody has cleaned up the disk
+		if err = d.restore(); err == nil {
+			err = f.create()
+		}
+	}
+	if err != nil {
+		f.Remove()
+		return nil, err
+	}
+	return f, nil
+}
+
+func (d *Dir) takeIdle(key string) *Folder {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i, f := range slices.Backward(d.idle) {
+		if f.sharedKey == key {
+			d.idle = slices.Delete(d.idle, i, i+1)
+			return f
+		}
+	}
+	return nil
+}
+
+// stamps returns the stamps of the directories that wait for another call. A missing one has the zero stamp.
+func (f *Folder) stamps() (stamps [4]stamp) {
+	for i, path := range []string{f.Path(), f.Temp(), f.Temp() + "/" + homeName, f.Temp() + "/" + scratchName} {
+		stamps[i], _ = stampAt(unix.AT_FDCWD, path)
+	}
+	return stamps
+}
+
+func (d *Dir) newPath() string {
+	return filepath.Join(d.folders, strconv.FormatInt(d.names.Add(1), 36))
+}
+
+func (f *Folder) create() (err error) {
+	if f.work, err = makeFolder(f.Path()); err == nil {
+		f.temp, err = makeFolder(f.Temp())
+	}
+	return err
+}
+
+func makeFolder(path string) (stamp, error) {
+	if err := os.Mkdir(path, 0o777); err != nil {
+		return stamp{}, err
+	}
+	return stampAt(unix.AT_FDCWD, path)
+}
+
+// Path returns the absolute path of the working directory. It stays the same directory until Release or Remove.
+func (f *Folder) Path() string { return f.path }
+
+// Temp is like Path, for temporary files. It is outside Path.
+func (f *Folder) Temp() string { return f.path + tempSuffix }
+
+// KeepTemp makes Prepare and Clean leave the temporary folder as it is, until Release. The caller must then also
+// call CheckUse between calls.
+func (f *Folder) KeepTemp() { f.lasting = &watch{Folder: f, checked: time.Now()} }
+
+// EmptyTemp makes Prepare and Clean empty the temporary folder in spite of KeepTemp, until Release.
+func (f *Folder) EmptyTemp() { f.emptied = true }
+
+var errReplaced = &TaskError{Err: errors.New("the task has removed or replaced its folder")}
+
+// enterOwn opens one of the two directories of a folder.
+func enterOwn(path string, created stamp, needed uint32) (openFolder, error) {
+	top, err := enter(unix.AT_FDCWD, path, needed)
+	switch {
+	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
+		return top, errReplaced
+	case err == nil && top.id != created.id:
+		top.close()
+		return top, errReplaced
+	}
+	return top, err
+}
+
+// openRoot returns the working directory as a root.
+func (f *Folder) openRoot() (*os.Root, error) {
+	root, err := os.OpenRoot(f.path)
+	if err != nil {
+		return nil, err
+	}
+	if s, err := stampIn(root, "."); err != nil || s.id != f.work.id {
+		return nil, cmp.Or[error](err, errReplaced, root.Close())
+	}
+	return root, nil
+}
+
+// Clean removes the input and the created files of the last call. Prepare does so too, so Clean only frees the
+// disk earlier. After an error the caller must call Remove.
+func (f *Folder) Clean() error {
+	defer f.dir.forgetUse(f)
+	f.input, f.links = nil, nil
+	f.sweeps++
+	if f.lasting != nil && !f.emptied {
+		return f.sweepOwn(f.Path(), f.work, f.shared)
+	}
+	return cmp.Or(f.sweepOwn(f.Path(), f.work, f.shared), f.sweepOwn(f.Temp(), f.temp, f.reusableInTemp()))
+}
+
+func (f *Folder) sweepOwn(path string, created stamp, keep map[string]*placed) error {
+	top, err := enterOwn(path, created, toChange)
+	if err != nil {
+		return err
+	}
+	defer top.close()
+	f.bloated = f.bloated || (keep == nil || created == f.temp) && top.size > bloatedBytes
+	return f.sweep(top, "", keep)
+}
+
+// sweep removes everything from a folder but the unchanged files of keep, and marks those as present. prefix is
+// the folder's name with a slash.
+func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed) error {
+	if err := folder.reset(f.work); err != nil {
+		return err
+	}
+	return folder.each(func(name string) error {
+		p := keep[prefix+name]
+		if p == nil {
+			return removeAll(folder.fd, name)
+		}
+		s, err := stampAt(folder.fd, name)
+		switch {
+		case err != nil:
+			return err
+		case p.Kind == bundle.Folder && s.isFolder() && s.id.device == f.work.id.device:
+			child, err := enter(folder.fd, name, toChange)
+			if err != nil {
+				return err
+			}
+			defer child.close()
+			p.present = f.sweeps
+			return f.sweep(child, prefix+name+"/", keep)
+		case p.Kind != bundle.Folder && s == p.stamp && f.hasContent(folder.fd, name, s, p):
+			p.present = f.sweeps
+			return nil
+		}
+		return removeAll(folder.fd, name)
+	})
+}
+
+// Release gives the folder back. No process may use it any more. Its paths and the files of its call no longer
+// exist afterwards. The directories wait for another call under a new name, which is much faster than removing and
+// creating them.
+func (f *Folder) Release() {
+	f.lasting, f.emptied = nil, false
+	if f.Clean() != nil || f.bloated {
+		f.Remove()
+		return
+	}
+	f.home = home{}
+	d, old := f.dir, *f
+	f.path = d.newPath()
+	if cmp.Or(unix.Rename(old.Path(), f.Path()), unix.Rename(old.Temp(), f.Temp())) != nil {
+		old.Remove()
+		f.Remove()
+		return
+	}
+	now := time.Now()
+	f.swept, f.idleSince, f.idleStamps = true, now, f.stamps()
+	d.mu.Lock()
+	d.idle = append(d.idle, f)
+	delete(d.taken, f)
+	crowded := f.sharedKey != "" && len(d.idle) > d.cfg.Slots
+	d.mu.Unlock()
+	if crowded {
+		d.expire(now)
+	}
+}
+
+// Remove removes the folder.
+func (f *Folder) Remove() {
+	err := errors.Join(removeAll(unix.AT_FDCWD, f.Path()), removeAll(unix.AT_FDCWD, f.Temp()))
+	if f.mark != "" {
+		err = errors.Join(err, removeOne(unix.AT_FDCWD, f.mark))
+	}
+	if err != nil {
+		f.dir.cfg.Log.Warn("cannot remove the folder of a task", "path", f.path, "error", err)
+	}
+	f.dir.forgetUse(f)
+	f.dir.mu.Lock()
+	defer f.dir.mu.Unlock()
+	delete(f.dir.taken, f)
+}

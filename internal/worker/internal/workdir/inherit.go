@@ -1,0 +1,147 @@
+package workdir
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+
+	"farm/internal/api"
+	"farm/internal/base/text/advice"
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/product"
+)
+
+// The run of a stage inherits the files that earlier jobs have created. It gets its own copies, as it does of
+// attached files. So it can change them in place, and only those that it changes or renames are its own product.
+
+// maxCachedBundles is the number of common bundles up to which the worker downloads them only once for all its
+// slots. A download for each of many small bundles would take longer than one download of all for each slot.
+const maxCachedBundles = 64
+
+// sharedKeyOf identifies the files that a folder keeps from one call to the next. It is "" if there are none.
+func sharedKeyOf(shared *api.Manifest, common []product.Files) string {
+	if len(common) == 0 {
+		return keyOf(shared)
+	}
+	sum := sha256.New()
+	for _, files := range common {
+		sum.Write(files.Bundle.Hashes)
+	}
+	return keyOf(shared) + "+" + hex.EncodeToString(sum.Sum(nil))
+}
+
+// placeInherited places the files that only this call gets.
+func (f *Folder) placeInherited(ctx context.Context, root *os.Root, list []product.Files) error {
+	return f.dir.eachBundle(ctx, list, false, func(origin *product.Files, r *bundle.Reader) error {
+		return f.unpack(root, r, f.input, earlier(), origin)
+	})
+}
+
+// placeCommon places the missing common files, or all if none is missing because the folder is new.
+func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []product.Files, missing []*placed) error {
+	throughCache := len(list) <= maxCachedBundles
+	if len(missing) == 0 {
+		if f.shared == nil {
+			f.shared = map[string]*placed{}
+		}
+		return f.dir.eachBundle(ctx, list, throughCache, func(origin *product.Files, r *bundle.Reader) error {
+			return f.unpack(root, r, f.shared, earlier(), origin)
+		})
+	}
+	var damaged []product.Files
+	isDamaged := map[*product.Files]bool{}
+	for _, p := range missing {
+		if p.Kind == bundle.Folder {
+			if err := f.place(root, p, nil); err != nil {
+				return err
+			}
+		} else if !isDamaged[p.origin] {
+			damaged, isDamaged[p.origin] = append(damaged, *p.origin), true
+		}
+	}
+	return f.dir.eachBundle(ctx, damaged, throughCache, func(_ *product.Files, r *bundle.Reader) error {
+		return r.Each(func(e bundle.Entry, content io.Reader) error {
+			if p := f.shared[e.Name]; p.present != f.sweeps {
+				return f.place(root, p, content)
+			}
+			return nil
+		})
+	})
+}
+
+// eachBundle calls visit with each bundle of a list.
+func (d *Dir) eachBundle(ctx context.Context, list []product.Files, throughCache bool, visit func(*product.Files, *bundle.Reader) error) error {
+	if len(list) == 0 {
+		return nil
+	}
+	read := func(files *product.Files, content io.Reader) error {
+		r, err := bundle.NewReader(content)
+		if err != nil {
+			return fmt.Errorf("the files of %s: %w", describe(files), err)
+		}
+		return visit(files, r)
+	}
+	if throughCache {
+		for i := range list {
+			err := d.readCached(ctx, list[i].Bundle, func(file *os.File) error { return read(&list[i], cancellable{ctx, file}) })
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	var bundles []*api.Manifest
+	for _, files := range list {
+		bundles = append(bundles, files.Bundle)
+	}
+	values := d.cfg.DownloadAll(ctx, bundles)
+	defer values.Close()
+	for i := range list {
+		if err := read(&list[i], values); err != nil {
+			return err
+		}
+		values.Next()
+	}
+	return nil
+}
+
+// rivalOf returns what the worker has placed where an entry needs to be, or nil. Folders can be shared.
+func (f *Folder) rivalOf(e bundle.Entry) *placed {
+	for parent := range bundle.Parents(e.Name) {
+		if p := f.placedAt(parent); p != nil && p.Kind != bundle.Folder {
+			return p
+		}
+	}
+	if p := f.placedAt(e.Name); p != nil && (p.Kind != bundle.Folder || e.Kind != bundle.Folder) {
+		return p
+	}
+	return nil
+}
+
+// settleClash returns the error for an entry whose place a rival has. There is none if the stage has attached a
+// file that an earlier job has produced with the same content, such as a script whose mode that job has set.
+func settleClash(rival *placed, e bundle.Entry, origin *product.Files, content io.Reader) error {
+	if origin != nil && rival.origin != nil {
+		err := fmt.Errorf("both %s and %s have created %.200q", describe(rival.origin), describe(origin), rival.Name)
+		return &TaskError{advice.Add(err, "let each run choose its own name, for example with {/.}, or write the file into $TMPDIR if no later stage needs it"), true}
+	}
+	areFiles := rival.Kind != bundle.Folder && e.Kind != bundle.Folder
+	if areFiles && rival.Name == e.Name && rival.Size == e.Size {
+		sum := newSum()
+		if _, err := io.Copy(sum, content); err != nil || sum.Sum64() == rival.sum {
+			return err
+		}
+	}
+	if origin == nil {
+		origin = rival.origin
+	}
+	err := fmt.Errorf("%s has created %.200q, and this stage has sent another file of that name", describe(origin), rival.Name)
+	return &TaskError{advice.Add(err, "rename one, or move your own copy away if the stage should get the created one"), true}
+}
+
+func describe(files *product.Files) string {
+	return fmt.Sprintf("input %d of job %s", files.Position, files.Job)
+}

@@ -1,0 +1,331 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/api"
+	"farm/internal/base/text/advice"
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/product"
+)
+
+// Contents lists the files and links that a call finds in its folder.
+type Contents struct {
+	Shared, Input *api.Manifest     // bundles; can be nil
+	Links         map[string]string // paths of granted folders, by their names in the folder
+	Folders       []string          // further folders, unless a file or link is in their place
+	Attributes    bool              // Collect keeps the modes of the files and the order of their times
+
+	// The files from earlier jobs of a pipeline. The folder keeps the Common ones like the shared files, for the next call.
+	Inherited, Common []product.Files
+}
+
+// datedSpan is the time within which the files of a bundle seem to have been written. The shared files have the span
+// before that of the input.
+const datedSpan = time.Minute
+
+// placed is a file or a folder that the worker has put into a Folder.
+type placed struct {
+	bundle.Entry
+	offset  int64     // of the content in its bundle
+	sum     uint64    // of the content
+	date    time.Time // of its last modification
+	stamp   stamp
+	present int            // the last sweep after which it was in its place
+	origin  *product.Files // nil unless it is from an earlier job
+}
+
+// seed is secret, so no call can make two contents with the same sum.
+var seed = maphash.MakeSeed()
+
+func newSum() *maphash.Hash {
+	h := &maphash.Hash{}
+	h.SetSeed(seed)
+	return h
+}
+
+// Prepare gives the folder exactly these contents, and empties the temporary folder unless KeepTemp applies. After an
+// error the caller must call Remove.
+func (f *Folder) Prepare(ctx context.Context, c Contents) error {
+	key := sharedKeyOf(c.Shared, c.Common)
+	if key != f.sharedKey {
+		f.sharedKey, f.sharedEntries, f.shared, f.swept = "", nil, nil, f.swept && f.shared == nil
+	}
+	if !f.swept {
+		if err := f.Clean(); err != nil {
+			return err
+		}
+	}
+	f.swept = false
+	if err := f.placeBundles(ctx, c); err != nil {
+		f.sharedKey, f.sharedEntries, f.shared = "", nil, nil // they may be incomplete
+		if errors.Is(err, bundle.ErrInvalid) {
+			return &TaskError{err, true}
+		}
+		return err
+	}
+	f.sharedKey, f.attributes = key, c.Attributes
+	return cmp.Or(f.placeLinks(c.Links), f.placeFolders(c.Folders), f.readClock())
+}
+
+// placeFolders creates folders as if they belonged to the input.
+func (f *Folder) placeFolders(names []string) error {
+	for _, name := range names {
+		if err := bundle.CheckName(name); err != nil {
+			return &TaskError{err, true}
+		}
+		for folder := range bundle.Parents(name + "/") {
+			p := f.placedAt(folder)
+			if f.links[folder] != "" || p != nil && p.Kind != bundle.Folder {
+				break
+			}
+			if p != nil {
+				continue
+			}
+			if err := os.Mkdir(f.path+"/"+folder, 0o777); err != nil {
+				return err
+			}
+			if f.input == nil {
+				f.input = map[string]*placed{}
+			}
+			f.input[folder] = &placed{Entry: bundle.Entry{Name: folder, Kind: bundle.Folder}}
+		}
+	}
+	return nil
+}
+
+func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
+	var missing, missingCommon []*placed
+	for _, p := range f.shared {
+		switch {
+		case p.present == f.sweeps:
+		case p.origin == nil:
+			missing = append(missing, p)
+		default:
+			missingCommon = append(missingCommon, p)
+		}
+	}
+	isNew := f.shared == nil
+	needsShared := (c.Shared != nil && isNew) || len(missing) > 0
+	needsCommon := (len(c.Common) > 0 && isNew) || len(missingCommon) > 0
+	hasOwn := c.Input != nil || len(c.Inherited) > 0
+	if !needsShared && !needsCommon && !hasOwn {
+		return nil
+	}
+	root, err := f.openRoot()
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if needsShared {
+		if err := f.placeShared(ctx, root, c.Shared, missing); err != nil {
+			return fmt.Errorf("shared files: %w", err)
+		}
+	}
+	if needsCommon {
+		if err := f.placeCommon(ctx, root, c.Common, missingCommon); err != nil {
+			return err
+		}
+	}
+	f.input = map[string]*placed{}
+	if c.Input != nil {
+		if err := f.placeInput(ctx, root, c.Input); err != nil {
+			return err
+		}
+	}
+	return f.placeInherited(ctx, root, c.Inherited)
+}
+
+func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest) error {
+	value := f.dir.cfg.Download(ctx, m)
+	defer value.Close()
+	r, err := bundle.NewReader(value)
+	if err == nil {
+		if err := bundle.CheckApart(r.Entries, f.sharedEntries); err != nil {
+			return &TaskError{err, true}
+		}
+		err = f.unpack(root, r, f.input, earlier(), nil)
+	}
+	if err != nil {
+		return fmt.Errorf("input files: %w", err)
+	}
+	return nil
+}
+
+// placeShared copies the missing shared files from the cache, or all if the folder has none.
+func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest, missing []*placed) error {
+	return f.dir.readCached(ctx, m, func(file *os.File) error {
+		if f.shared == nil {
+			r, err := bundle.NewReader(cancellable{ctx, file})
+			if err != nil {
+				return err
+			}
+			f.sharedEntries, f.shared = r.Entries, make(map[string]*placed, len(r.Entries))
+			return f.unpack(root, r, f.shared, earlier().Add(-datedSpan), nil)
+		}
+		for _, p := range missing {
+			if err := f.place(root, p, cancellable{ctx, io.NewSectionReader(file, p.offset, p.Size)}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// readCached calls read with the file of a value in the cache.
+func (d *Dir) readCached(ctx context.Context, m *api.Manifest, read func(*os.File) error) error {
+	cached, err := d.cache.get(ctx, m)
+	if err != nil {
+		return err
+	}
+	defer cached.Release()
+	file, err := os.Open(cached.Path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	err = read(file)
+	if s, statErr := stampOfOpen(int(file.Fd())); statErr != nil || s != cached.stamp {
+		return fmt.Errorf("the file %s of the cache changed while the worker read it", cached.Path)
+	}
+	return err
+}
+
+// unpack places all files of a bundle, and adds them to all, which is f.shared or f.input. newest is the time of the last one.
+func (f *Folder) unpack(root *os.Root, r *bundle.Reader, all map[string]*placed, newest time.Time, origin *product.Files) error {
+	dates := bundle.NewDates(r.Entries, newest, datedSpan)
+	return r.Each(func(e bundle.Entry, content io.Reader) error {
+		if rival := f.rivalOf(e); rival != nil {
+			return settleClash(rival, e, origin, content)
+		}
+		if e.Kind == bundle.Folder && all[e.Name] != nil {
+			return nil
+		}
+		for parent := range bundle.Parents(e.Name) {
+			if all[parent] == nil {
+				all[parent] = &placed{Entry: bundle.Entry{Name: parent, Kind: bundle.Folder}, present: f.sweeps, origin: origin}
+			}
+		}
+		if e.Mode == 0 && e.Kind != bundle.Folder {
+			e.Mode = e.Kind.UsualMode() // whatever the umask of this worker is
+		}
+		all[e.Name] = &placed{Entry: e, offset: r.Offset, date: dates.Of(e), origin: origin}
+		return f.place(root, all[e.Name], content)
+	})
+}
+
+// place creates a file or a folder, and records its state, so that a change is noticed.
+func (f *Folder) place(root *os.Root, p *placed, content io.Reader) (err error) {
+	sum := newSum()
+	p.present = f.sweeps
+	if err := bundle.Create(root, p.Entry, io.TeeReader(content, sum)); err != nil || p.Kind == bundle.Folder {
+		return err
+	}
+	if err := root.Chtimes(p.Name, time.Time{}, p.date); err != nil {
+		return err
+	}
+	p.sum = sum.Sum64()
+	p.stamp, err = stampIn(root, p.Name)
+	f.newest = max(f.newest, p.stamp.changed)
+	if p.Size >= awaitedBytes {
+		f.newestLarge = p.stamp.changed
+	}
+	return err
+}
+
+func stampIn(root *os.Root, name string) (stamp, error) {
+	file, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return stamp{}, err
+	}
+	defer file.Close()
+	return stampOfOpen(int(file.Fd()))
+}
+
+func (f *Folder) placeLinks(links map[string]string) error {
+	f.links = links
+	for _, name := range slices.Sorted(maps.Keys(links)) {
+		if f.placedAt(name) != nil {
+			return &TaskError{advice.Add(fmt.Errorf("the granted folder %q has the same name as a file or folder of the task", name), "rename one"), true}
+		}
+		if err := os.Symlink(links[name], f.path+"/"+name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// placedAt returns the file or folder that the worker has created under a name, or nil.
+func (f *Folder) placedAt(name string) *placed { return cmp.Or(f.input[name], f.shared[name]) }
+
+// Waiting for the next tick of the file system's clock is faster than reading a file of awaitedBytes again in hasContent.
+const (
+	awaitedBytes = 16 << 20
+	tickWait     = time.Millisecond
+	maxTickWaits = 10
+)
+
+// readClock reads the time of the file system, unless the last reading is later than all placed files.
+func (f *Folder) readClock() error {
+	if f.newest == 0 || f.clock > f.newest {
+		return nil
+	}
+	for waits := 0; ; waits++ {
+		if err := os.Chtimes(f.Temp(), time.Time{}, time.Now()); err != nil {
+			return err
+		}
+		s, err := stampAt(unix.AT_FDCWD, f.Temp())
+		f.clock = s.changed
+		if err != nil || f.clock > f.newestLarge || waits == maxTickWaits {
+			return err
+		}
+		time.Sleep(tickWait)
+	}
+}
+
+// hasContent reports whether a file with the stamp s has the content that the worker has put there. The change
+// time proves that, except for a file that was written in the tick of the clock in which the call began.
+// Then the content decides.
+func (f *Folder) hasContent(dir int, name string, s stamp, p *placed) bool {
+	if s == p.stamp && s.changed < f.clock && !f.dir.volatile {
+		return true
+	}
+	fd, err := openAt(dir, name, 0)
+	if err != nil {
+		return false
+	}
+	file := os.NewFile(uintptr(fd), name)
+	defer file.Close()
+	if now, err := stampOfOpen(fd); err != nil || now != s {
+		return false
+	}
+	sum := newSum()
+	n, err := io.CopyBuffer(sum, io.LimitReader(file, p.Size+1), make([]byte, min(p.Size+1, bufferBytes)))
+	return err == nil && n == p.Size && sum.Sum64() == p.sum
+}
+
+// Names returns the sorted names that Prepare has put at the top of the folder.
+func (f *Folder) Names() []string {
+	names := slices.Collect(maps.Keys(f.links))
+	for _, all := range []map[string]*placed{f.shared, f.input} {
+		for name := range all {
+			if !strings.Contains(name, "/") {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,132 @@
+package worker
+
+import (
+	"context"
+	"maps"
+	"strings"
+	"time"
+
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
+	"farm/internal/work/nsimport"
+	"farm/internal/worker/internal/outcome"
+	"farm/internal/worker/internal/runner"
+)
+
+// In a sprint, one request can have further letters for the namespace. The child runs them one by one,
+// each like a request of its own, and merges their responses. It sends frameNextLetter before each. So
+// each letter gets the whole timeout, and the worker knows which one has ended the child.
+
+// letter is a further message of a request.
+type letter struct {
+	task, call      string
+	inputs, encoded [][]byte
+}
+
+// listLetters returns the letters that can follow the work of an attempt. The caller must hold the lock.
+func listLetters(a *runner.Attempt) []letter {
+	next := a.NextLetters(func(string) bool { return a.Shared == nil })
+	letters := make([]letter, len(next))
+	for i := range next {
+		letters[i] = letter{task: a.FurtherTask(i), call: next[i].Call, inputs: next[i].Inputs, encoded: next[i].Encoded}
+	}
+	return letters
+}
+
+func appendLetters(b []byte, letters []letter, g *frame.Gather) []byte {
+	b = wire.AppendUint(b, uint64(len(letters)))
+	for _, l := range letters {
+		b = wire.AppendString(wire.AppendString(b, l.task), l.call)
+		b = g.AppendBlobs(frame.AppendBlobs(b, l.inputs), l.encoded)
+	}
+	return b
+}
+
+func readLetters(r *wire.Reader) (letters []letter) {
+	for range r.Count() {
+		letters = append(letters, letter{task: r.String(), call: r.String(), inputs: frame.ReadBlobs(r), encoded: frame.ReadBlobs(r)})
+	}
+	return letters
+}
+
+// beginLetter handles frameNextLetter.
+func (p *process) beginLetter(req *request) error {
+	if req.announced == len(req.further) {
+		return frame.ErrInvalid
+	}
+	req.announced++
+	p.link.NextInput()
+	return nil
+}
+
+// furtherBegun returns attempts.Attempt.FurtherBegun after the last exchange of a request.
+func (req *request) furtherBegun(res result) int {
+	if res.response != nil && res.response.skipsLast {
+		return max(req.announced-1, 0)
+	}
+	return req.announced
+}
+
+// nextLetter is the child's side of frameNextLetter.
+func (c *connection) nextLetter() {
+	_ = c.send(frameNextLetter, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
+}
+
+// answerAll runs in the child. It answers a request with the first ones of its further letters.
+func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
+	if len(req.further) == 0 {
+		return e.answer(ctx, req)
+	}
+	e.usedCheckpoint.Store(false)
+	e.allocations.Take()
+	began, allocated := time.Now(), int64(0)
+	resp := e.answer(ctx, req)
+	for _, l := range req.further {
+		allocated += e.allocations.Take()
+		// The worker keeps checkpoints by attempt, so the next letter would load one that is not its own.
+		if !e.mayBeginLetter(began, allocated) || !resp.canBeContinued(req) || e.usedCheckpoint.Load() {
+			break
+		}
+		req.task, req.call, req.inputs, req.encoded, req.omitted = l.task, l.call, l.inputs, l.encoded, nil
+		req.mayKeep = req.mayKeep && len(resp.delta.Put) == 0 // a response has items or leaves a draft, but not both
+		e.nextLetter()
+		next := e.answer(ctx, req)
+		if next.failure != nil && next.failure.Kind == outcome.Incomplete { // the worker would repeat all letters
+			resp.skipsLast, resp.retireChild = true, next.retireChild
+			break
+		}
+		resp = next.after(resp)
+	}
+	return resp
+}
+
+// canBeContinued reports whether a further letter can run after this response. The child sends one
+// response for all letters, so this response must have nothing that a merge would lose.
+func (resp *response) canBeContinued(req *request) bool {
+	isPlain := resp.failure == nil && !resp.retireChild && resp.condition == nsimport.Condition{}
+	if !isPlain || len(resp.delta.Delete)+len(resp.patches) > 0 {
+		return false
+	}
+	for key := range resp.delta.Put {
+		if req.mayPatch || !strings.HasPrefix(key, "v/") { // a later patch would not fit the item in the worker
+			return false
+		}
+	}
+	return true
+}
+
+// after adds the effects of the earlier letters to a response, and returns it.
+func (resp *response) after(earlier *response) *response {
+	put := earlier.delta.Put
+	if resp.failure != nil {
+		resp.retireChild = resp.retireChild || len(put) > 0 // the worker does not get these changes
+		return resp
+	}
+	if len(put) > 0 {
+		maps.Copy(put, resp.delta.Put)
+		resp.delta.Put = put
+	}
+	resp.submitted = append(earlier.submitted, resp.submitted...)
+	resp.votesToStop = resp.votesToStop || earlier.votesToStop
+	return resp
+}

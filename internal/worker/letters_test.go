@@ -1,0 +1,69 @@
+package worker
+
+import (
+	"io"
+	"reflect"
+	"testing"
+	"time"
+
+	"farm/internal/namespace"
+	"farm/internal/value"
+)
+
+// Each series continues with the letters that a response leaves out, as the tracker does.
+func TestFurtherLettersEqualSingleOnes(t *testing.T) {
+	const source = `import "farm"; var A, B int
+		func SetA(n int) { A = 10*A + n; farm.Send("x", "F", A, make([]float64, 1000)); farm.Send("y", "F", A, make([]float64, 1000)) }
+		func SetB(n int) { B = 10*B + n; farm.VoteToStop() }`
+	var letters []letter
+	for i, call := range []string{"SetA", "SetB", "SetA", "SetA"} {
+		encoded, _ := value.FromGo(i + 1)
+		letters = append(letters, letter{task: "t/" + string(rune('a'+i)), call: call, inputs: [][]byte{nil}, encoded: [][]byte{encoded}})
+	}
+	type effects struct {
+		items     map[string][]byte
+		submitted [][]byte
+		votes     bool
+	}
+	deliver := func(engine string, together, mayKeep bool) effects {
+		var req *request
+		e := newLiveEngine(host{stdout: io.Discard, stderr: io.Discard, nextLetter: func() { req.announced++ }}).(*liveEngine)
+		e.mayBeginLetter = func(time.Time, int64) bool { return true }
+		got := effects{items: e.run(t.Context(), &request{namespace: "s", source: source, engine: engine}).delta.Put}
+		add := func(resp *response) {
+			if resp.failure != nil {
+				t.Fatal(resp.failure)
+			}
+			for key, item := range resp.delta.Put {
+				got.items[key] = item
+			}
+			got.submitted, got.votes = append(got.submitted, resp.submitted...), got.votes || resp.votesToStop
+		}
+		for rest := letters; len(rest) > 0; rest = rest[1+req.announced:] {
+			l := rest[0]
+			req = &request{namespace: "s", message: true, task: l.task, call: l.call, inputs: l.inputs, encoded: l.encoded, mayKeep: mayKeep}
+			req.place.Round = 1
+			if together {
+				req.further = rest[1:]
+			}
+			add(e.run(t.Context(), req))
+			if req.announced != len(req.further) {
+				t.Errorf("%s, keeping %v: %d of %d further letters have begun", engine, mayKeep, req.announced, len(req.further))
+			}
+		}
+		add(e.run(t.Context(), &request{kind: encodeDraft, namespace: "s"}))
+		return got
+	}
+	for _, engine := range namespace.Engines() {
+		want := deliver(engine, false, false)
+		for _, mayKeep := range []bool{false, true} {
+			if got := deliver(engine, true, mayKeep); !reflect.DeepEqual(got, want) {
+				t.Errorf("%s, keeping %v: the effects differ", engine, mayKeep)
+			}
+		}
+		subtasks, f := decodeSubtasks(want.submitted, 1)
+		if f != nil || &subtasks[0].Work.Encoded[1][0] != &subtasks[1].Work.Encoded[1][0] {
+			t.Errorf("%s: the messages of a broadcast share no memory: %v", engine, f)
+		}
+	}
+}

@@ -1,0 +1,303 @@
+package worker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
+	"farm/internal/sandbox/confine"
+	"farm/internal/work/slow"
+	"farm/internal/worker/internal/subprocess"
+)
+
+// This file gives each attempt the memory and the processors that its task has asked for.
+//
+// A child process holds the variables of a namespace besides the data of the running cell. If both
+// counted against the task, even a tiny cell would fail in a large namespace. So the child gets a
+// supplement for its namespace, see subprocess.Supplement. If a task asks for 100 MiB and the
+// variables take 1 GiB, the child can use about 1.6 GiB: the supplement includes another half for
+// garbage. A child with a supplement serves only that namespace, and ends when the namespace is
+// gone.
+//
+// An attempt has two limits:
+//
+//   - The worker watches the resident memory, and kills the child at the first tick at which it has
+//     too much.
+//   - One large allocation could exhaust the machine before that tick. So the kernel limits the
+//     mapped memory, which stops most such allocations at once. For a task that asks for memory
+//     this limit is the higher one, because a heap has gaps, and garbage that was never written.
+//
+// Go never unmaps its heap. The memory that earlier attempts have mapped, their remains, may have
+// no gap that is large enough for the next attempt. So the kernel's limit rises by the remains. But
+// an attempt can also reuse them: after a cell that has mapped 1 GiB, the kernel would not stop a
+// task that has asked for 100 MiB from taking ten times as much. So a task that asks for memory
+// does not reuse a child that has mapped much more than its namespace can need.
+
+// allotment has the processors and the memory that a task has asked for. A zero means the default.
+type allotment struct {
+	cpus   int
+	memory int64
+}
+
+const (
+	// engineHeap is about the heap of a child before its first attempt, in bytes.
+	engineHeap = 24 << 20
+	// idleBytes is the resident memory that an idle child can hold for free, beyond that of an unused one.
+	idleBytes = 48 << 20
+)
+
+// memoryCeiling returns a number of bytes that no limit of a child exceeds, on a worker with this offer.
+// Half of it is for the remains of earlier attempts.
+func memoryCeiling(offered int64) int64 {
+	return 2 * (subprocess.Mappable(offered) + DefaultMemoryBytes)
+}
+
+// processors returns the number of threads that run Go code in a child. usual applies if the task does not say.
+func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime.NumCPU()), usual) }
+
+// useProcessors sets the number of threads that run Go code in this child.
+func (a allotment) useProcessors(usual int) {
+	debug.SetMaxThreads(maxThreads(runtime.NumCPU() + usual)) // threads outlast their attempt
+	runtime.GOMAXPROCS(a.processors(usual))
+}
+
+// mappable returns the bytes that the kernel lets an unused child map during an attempt.
+func (p *process) mappable(a allotment, l Limits) int64 {
+	memory := l.MemoryBytes
+	if a.memory > 0 {
+		memory = p.meter.Fresh.Mapped + subprocess.Mappable(a.memory)
+	}
+	return int64(confine.DataLimit(memory, a.processors(p.processors)))
+}
+
+// maxSupplement returns the greatest supplement for a namespace with so many stored bytes.
+func (e *cellExecutor) maxSupplement(stored int64) int64 {
+	return subprocess.MaxSupplement(stored, e.cfg.Memory)
+}
+
+// maxRemains returns the most mapped memory that loading and storing such a namespace can leave behind.
+func (e *cellExecutor) maxRemains(stored int64) int64 {
+	return subprocess.MaxSupplement(2*stored, memoryCeiling(e.cfg.Memory)/2)
+}
+
+// leastSupplement returns the supplement that a cell gets even if its child measures less. Earlier
+// releases gave this amount to each cell that asks for no memory and runs in a large namespace.
+// Such a cell may use it for its own data, and must keep working.
+func (e *cellExecutor) leastSupplement(cr *childRequest) int64 {
+	const largeNamespace, base, perByte = 4 << 20, 256 << 20, 3
+	if cr.request.allotment.memory > 0 || cr.namespaceBytes < largeNamespace {
+		return 0
+	}
+	return min(base+perByte*cr.namespaceBytes, e.cfg.Memory)
+}
+
+// setSupplement sets both limits of a busy child for the memory of its task plus a supplement. It
+// returns the soft memory limit for the child's Go runtime.
+func (c *child) setSupplement(cr *childRequest, supplement int64) (goal int64, err error) {
+	p, a, l := c.process, cr.request.allotment, c.executor.cfg.Limits
+	least := c.executor.leastSupplement(cr)
+	supplement = max(supplement, least)
+	kernel := p.mappable(a, l) + max(supplement, least+p.meter.Remains())
+	if kernel != p.kernelLimit {
+		if err := confine.SetDataLimit(p.cmd.Process, uint64(kernel)); err != nil {
+			return 0, fmt.Errorf("cannot set the memory limit of the cell's process: %w", err)
+		}
+		p.kernelLimit = kernel
+	}
+	limit := p.meter.SizeLimit(a.memory, l.MemoryBytes, supplement, kernel)
+	if p.limit.Load() == nil {
+		limit = p.meter.Tolerate(limit)
+	}
+	p.limit.Store(&limit)
+	cr.widest = subprocess.Size{Resident: max(cr.widest.Resident, limit.Resident), Mapped: max(cr.widest.Mapped, limit.Mapped)}
+	if a.memory > 0 {
+		return engineHeap + gcpace.HeapGoal(a.memory+supplement), nil
+	}
+	return gcpace.HeapGoal(l.MemoryBytes + supplement), nil
+}
+
+// exchange sets the limits of a child, and sends it the request.
+func (c *child) exchange(cr *childRequest, progress func(body []byte) error) result {
+	p, req := c.process, cr.request
+	arriving := req.itemBytes()
+	req.stored = max(cr.namespaceBytes, arriving) // a transaction has only the items of its request
+	// The child copies the items from their frame, and keeps them if it asks for further ones.
+	cr.supplement = min(cr.supplement+2*arriving, c.executor.cfg.Memory)
+	var err error
+	req.heapGoal, err = c.setSupplement(cr, cr.supplement)
+	if err != nil {
+		return result{response: brokenChild(err)}
+	}
+	req.heapGoal = min(req.heapGoal, p.entry.Begin(p.link.IsInterrupted))
+	p.enterPhase = func(body []byte) error { return c.enterPhase(cr, body) }
+	defer func() { p.enterPhase = nil }() // an idle child keeps no request
+	return p.exchange(req, cr.timeout, progress)
+}
+
+// errExceeded ends the exchange with a child that has used too much memory.
+var errExceeded = errors.New("the code has exceeded its memory")
+
+// enterPhase answers framePhase, with which a child announces that it will load variables, run the
+// cell, or store variables. The child cannot know in advance how much memory loading and storing
+// need, so these phases get a generous supplement. The cell must not keep that amount: before it
+// runs, the supplement falls to the one for the memory that the child has measured.
+func (c *child) enterPhase(cr *childRequest, body []byte) error {
+	e, p := c.executor, c.process
+	phase, held, err := subprocess.ReadPhase(body)
+	if err != nil {
+		return err
+	}
+	if _, exceeded := p.meter.Sample(*p.limit.Load()); exceeded { // a higher limit would hide it
+		return errExceeded
+	}
+	cr.hasStored = cr.hasStored || phase == gcpace.Storing
+	supplement := e.maxSupplement(cr.request.stored)
+	if cr.hasStored {
+		supplement = subprocess.StoringSupplement(supplement, max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
+	}
+	if phase == gcpace.Running {
+		p.meter.RecordRemains()
+		supplement = subprocess.Supplement(held, supplement)
+	}
+	goal, err := c.setSupplement(cr, supplement)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	room, err := p.entry.Enter(phase, held, p.link.IsInterrupted)
+	if err != nil {
+		return err
+	}
+	p.link.Extend(time.Since(began))
+	b, _ := frame.End(wire.AppendInt(frame.Start(nil, frameHeapGoal), min(goal, room))) // it is small
+	_, err = p.link.Write(b)
+	return err
+}
+
+// announce is the child's side of framePhase.
+func (c *connection) announce(p gcpace.Phase, held int64) (goal int64) {
+	if c.send(framePhase, func(b []byte) []byte { return wire.AppendInt(append(b, byte(p)), held) }) != nil {
+		os.Exit(exitOrphan)
+	}
+	go c.watch()
+	return <-c.heapGoals
+}
+
+// isBloated reports whether a child must be replaced after an attempt, because it holds or has
+// mapped much more memory than a namespace with so many stored bytes can need.
+func (c *child) isBloated(a allotment, held, stored int64) bool {
+	e, p := c.executor, c.process
+	explained := e.maxRemains(stored)
+	return held > e.cfg.Limits.RecycleBytes+explained ||
+		p.meter.Bloated(p.mappable(a, e.cfg.Limits)+explained, DefaultRecycleBytes+explained) ||
+		!p.meter.Suits(a.memory, explained)
+}
+
+// suits reports whether an idle child can give an attempt its memory, and no more. A child that
+// already has the attempt's namespace may have the remains of loading it. Any other child must have
+// no supplement, because the attempt would get the memory of another namespace.
+func (e *cellExecutor) suits(c *child, a *attempts.Attempt) bool {
+	memory := a.Assign.GetResources().GetMemory()
+	if c.loadMode(a.Namespace) != loadAll {
+		return c.process.meter.Suits(memory, e.maxRemains(a.Namespace.ItemBytes))
+	}
+	return c.lastUse == 0 || (c.supplement == 0 && c.process.meter.Suits(memory, 0))
+}
+
+// retireVacated ends the idle children that have a supplement for a namespace which is gone or has
+// shrunk a lot. Only the end of a process returns all its memory. The caller must hold the lock.
+func (e *cellExecutor) retireVacated() {
+	for _, c := range slices.Clone(e.children) {
+		if c.supplement == 0 || c.busy || c.keeps {
+			continue
+		}
+		if ns := c.namespace; ns == nil || ns.Items == nil || subprocess.Oversized(c.supplement, e.maxSupplement(ns.ItemBytes)) {
+			e.retire(c)
+			e.startSpares()
+		}
+	}
+}
+
+// returnCacheMemory starts a garbage collection once the cache of namespaces has lost half of its
+// size. An idle worker allocates too little to cause one, and would keep the items of removed
+// namespaces for minutes. The caller must hold the lock.
+func (e *cellExecutor) returnCacheMemory() {
+	const worthwhile = 16 << 20
+	cached := e.Agent.Stats().NamespaceBytes
+	e.mostCached = max(e.mostCached, cached)
+	if e.mostCached >= 2*cached+worthwhile {
+		e.mostCached = cached
+		go debug.FreeOSMemory()
+	}
+}
+
+// recordLossForMemory records why the namespace of a child must be loaded again. The caller must hold the lock.
+func (c *child) recordLossForMemory() {
+	if c.namespace != nil {
+		c.namespace.Unload(slow.Memory)
+	}
+}
+
+// retireIdleIfFull ends an idle child if the pool is full, so that an unused one can start. The caller must hold the lock.
+func (e *cellExecutor) retireIdleIfFull() {
+	if len(e.children) >= e.maxChildren() {
+		e.retireIdle()
+	}
+}
+
+// retireSurplus ends a child whose further place has ended with its draft. The caller must hold the lock.
+func (e *cellExecutor) retireSurplus() {
+	if len(e.children) > e.maxChildren() {
+		e.retireIdle()
+	}
+}
+
+// retireIdle ends an idle child that keeps no draft, if there is one.
+func (e *cellExecutor) retireIdle() {
+	i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.servesStretches() })
+	if i < 0 {
+		i = slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.keeps })
+	}
+	if i >= 0 {
+		e.retire(e.children[i])
+	}
+}
+
+// limitIdleMemory ends the largest idle children while they hold memory that running attempts have
+// asked for. If attempts have booked 6 of 8 GiB, the idle children can hold only 2 GiB of resident
+// memory, besides idleBytes for each. The caller must hold the lock.
+func (e *cellExecutor) limitIdleMemory() {
+	for e.MemoryIsBooked() {
+		largest, held := e.largestIdle()
+		if largest == nil || held <= e.Agent.FreeMemory() {
+			return
+		}
+		largest.recordLossForMemory()
+		e.retire(largest)
+	}
+}
+
+// largestIdle returns the size of all idle children, and the largest one that serves no stretches, or nil.
+func (e *cellExecutor) largestIdle() (largest *child, sum int64) {
+	var most int64
+	for _, c := range e.children {
+		if c.busy {
+			continue
+		}
+		n := max(c.process.meter.Growth()-idleBytes, 0)
+		sum += n
+		if n > most && !c.servesStretches() {
+			largest, most = c, n
+		}
+	}
+	return largest, sum
+}

@@ -1,0 +1,68 @@
+package worker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"farm/internal/api"
+	"farm/internal/base/text"
+	"farm/internal/chunk"
+	"farm/internal/namespace"
+	"farm/internal/value/schema"
+	"farm/internal/worker/internal/outcome"
+	"farm/internal/worker/internal/runner"
+)
+
+// forMethods lends steps of cells to the methods of programs. It implements program.Namespaces.
+type forMethods struct{ cells *cellExecutor }
+
+// Bind implements program.Namespaces. Like a check of source, it leaves the namespace of its child alone.
+func (m forMethods) Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error) {
+	answer, err := m.cells.check(ctx, &request{kind: bindFields, value: description, items: items})
+	var r bindRefusal
+	if err != nil || json.Unmarshal(answer, &r) != nil || r.Refusal == "" {
+		return answer, err
+	}
+	f := &outcome.Failure{Kind: outcome.Compile, Message: text.Clip(r.Refusal, maxRefusal), Advice: text.Clip(r.Advice, maxRefusal), Permanent: true}
+	return nil, runner.TaskError{Failure: f}
+}
+
+// bindRefusal is the child's answer in place of a schema.Binding if the refusal has its own advice. An
+// ordinary failure would not do: it has only one text, to which the caller would add the general advice
+// for old code.
+type bindRefusal struct{ Refusal, Advice string }
+
+// maxRefusal limits each text of a bindRefusal, in bytes.
+const maxRefusal = 2 << 10
+
+// bindReceiver is the child's side of Bind.
+func bindReceiver(items namespace.Items, description []byte) *response {
+	var r schema.Receiver
+	if err := json.Unmarshal(description, &r); err != nil {
+		return &response{failure: outcome.FailureOf(outcome.Invalid, err, true)}
+	}
+	binding, err := namespace.Bind(items, r)
+	if e, ok := errors.AsType[*schema.ReplacedError](err); ok {
+		advice := strings.Join(e.Replaced, "; ") + `; or remove the code that needs the old type with "farm remove"`
+		return answerOfBind(bindRefusal{Refusal: e.Error(), Advice: advice})
+	}
+	if err != nil {
+		return &response{failure: outcome.FailureOf(outcome.Compile, err, true)}
+	}
+	return answerOfBind(binding)
+}
+
+func answerOfBind(v any) *response {
+	answer, err := json.Marshal(v)
+	if err != nil {
+		return brokenChild(err)
+	}
+	return &response{value: answer}
+}
+
+// AttachArguments implements program.Namespaces.
+func (m forMethods) AttachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
+	return m.cells.attachArguments(subtasks)
+}

@@ -1,0 +1,24 @@
+package leases
+
+import (
+	"slices"
+
+	"farm/internal/api"
+	"farm/internal/work/kinds"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// permitDefaultFiles lets an attempt keep its created files by default. The worker knows the room for them, so that it
+// never fills the disks with an upload that the farm would refuse.
+func (x *Session) permitDefaultFiles(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
+	if s.Level < scheduler.DefaultFiles || !kinds.Of(a.Kind, "").Has(kinds.KeptFiles) {
+		return
+	}
+	a.DefaultFileRoom = max(s.FileSpace().DefaultRoom(x.defaultSpace.Load()), 1)
+	if w := s.Worker(x.worker); w != nil && w.Node == "" && !slices.Contains(w.Has, knowsDefaultFiles) {
+		a.Work = apiconv.AskForDefaultFiles(s, t, a.Work)
+	}
+}
+
+var knowsDefaultFiles = kinds.LevelCapability(scheduler.DefaultFiles)

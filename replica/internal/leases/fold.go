@@ -1,0 +1,42 @@
+package leases
+
+import (
+	"farm/internal/api"
+	"farm/internal/api/bulk"
+	"farm/internal/base/text/plainjson"
+	"farm/internal/chunk/transfer"
+	"farm/internal/command/argv"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// unreadableWork is no valid message, so every worker lets its attempt fail.
+const unreadableWork = "\xff"
+
+// addFoldInputs gives the assignment of a fold task its work and the results that it folds.
+func addFoldInputs(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
+	a.Fold, a.Work = true, apiconv.FoldWork(s, t)
+	own, _ := apiconv.Work(t) // the worker reports unreadable work
+	var o api.Outcome
+	from := s.InputOf(t, t.FoldOf)
+	readable := from != nil && bulk.Unmarshal(from.Outcome, &o) == nil
+	if readable && own.GetFoldPart() == nil && from.InputSpan().Count > 0 {
+		a.Work = apiconv.WithFirstResult(a.Work, from, &o)
+	}
+	switch {
+	case from == nil:
+		a.Work = []byte(unreadableWork) // the fold must not succeed without the results
+	case from.LargeResult != nil:
+		a.LargeResult = transfer.EncodeManifest(from.LargeResult)
+	case readable:
+		if valueIsResult(s, from) {
+			o.Results = [][]byte{plainjson.OrNull(o.Value)}
+			if from.ReusedFrom() != "" { // the command may have run in a job without a fold
+				o.ResultType = argv.OutputType
+			}
+		}
+		transfer.FoldInputs(a, &o, own.GetFoldPart())
+	default:
+		a.Work = []byte(unreadableWork) // the fold would succeed without these results
+	}
+}

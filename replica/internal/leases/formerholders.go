@@ -1,0 +1,62 @@
+package leases
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"farm/internal/api"
+	"farm/internal/work/moving"
+	"farm/scheduler"
+)
+
+// formerCopyTime is the time for which a worker keeps its copy of a large namespace that has moved away. A namespace that
+// returns within that time needs only its changes.
+const formerCopyTime = 10 * time.Second
+
+// recordHolder records that a worker has got a task of a namespace, so that all other copies are former ones.
+func (r *Roster) recordHolder(holder *Session, n *scheduler.NamespaceRecord) {
+	if n == nil {
+		return
+	}
+	delete(holder.formerCopies, n.Name)
+	if n.Bytes < moving.LargeBytes {
+		return
+	}
+	for _, x := range r.sessions { // the order does not matter
+		_, hasCopy := x.versions[n.Name]
+		_, isRecorded := x.formerCopies[n.Name]
+		if x != holder && hasCopy && !isRecorded {
+			x.formerCopies[n.Name] = x.lastMessage
+		}
+	}
+}
+
+// forgetFormerCopies tells the worker to drop the copies that have not returned to it in time.
+func (x *Session) forgetFormerCopies(now time.Time) {
+	if len(x.formerCopies) == 0 {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(x.formerCopies)) {
+		if now.Sub(x.formerCopies[name]) >= formerCopyTime {
+			x.forgetCopy(name)
+		}
+	}
+}
+
+// forgetCopy tells the worker to drop its copy of a namespace.
+func (x *Session) forgetCopy(name string) {
+	delete(x.versions, name)
+	delete(x.formerCopies, name)
+	x.link.Push(&api.Instruction{Do: &api.Instruction_Forget{Forget: name}})
+}
+
+// answerIdleDrafts tells the worker which of its idle drafts no task will continue.
+func (x *Session) answerIdleDrafts(s *scheduler.State) {
+	for _, d := range x.idleDrafts {
+		if s.DraftHolder(d.GetNamespace(), d.GetStretch()) != x.worker {
+			x.link.Push(&api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: d}})
+		}
+	}
+	x.idleDrafts = nil
+}

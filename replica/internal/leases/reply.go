@@ -1,0 +1,42 @@
+package leases
+
+import (
+	"cmp"
+
+	"farm/internal/api"
+	"farm/internal/work/kinds"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// addTies tells the worker of a method whether its task is a request or a reply.
+func addTies(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
+	_, request, reply := t.Ties()
+	a.IsRequest = reply != ""
+	if request != "" {
+		a.RepliesTo = requestEnd(s, request)
+	}
+}
+
+// requestEnd returns the outcome of a request, without its result.
+func requestEnd(s *scheduler.State, id string) *api.RequestEnd {
+	switch t := s.Task(id); {
+	case t == nil: // the scheduler keeps any other request for its reply
+		return &api.RequestEnd{Request: id, Error: "it did not succeed, and was removed", Unanswered: true}
+	case t.State == scheduler.Succeeded:
+		return &api.RequestEnd{Request: id}
+	case t.State == scheduler.Cancelled:
+		return &api.RequestEnd{Request: id, Error: "it was cancelled", Unanswered: true}
+	default:
+		e := apiconv.Task(t).Error
+		return &api.RequestEnd{Request: id, Error: cmp.Or(e.GetMessage(), "it failed"), Unanswered: e.GetKind() != kinds.ReturnedError}
+	}
+}
+
+// copyTies adds the named timers and the replies of a report to its command.
+func copyTies(to *scheduler.Complete, from *api.Complete) {
+	to.Replies = from.Replies
+	for _, x := range from.Timers {
+		to.Timers = append(to.Timers, scheduler.TimerChange{Name: x.GetName(), Task: x.GetTask()})
+	}
+}

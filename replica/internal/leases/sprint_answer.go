@@ -1,0 +1,120 @@
+package leases
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"farm/internal/api"
+	"farm/internal/base/wire"
+	"farm/internal/work/wave"
+	"farm/scheduler"
+)
+
+// maxLostReason is the greatest length of wave.Answer.Lost in a command, in characters.
+const maxLostReason = 300
+
+// arrivingAnswer is the answer whose pieces a stream is receiving.
+type arrivingAnswer struct {
+	joiner    wave.Joiner
+	isPartial bool // further pieces follow
+	isSkipped bool // the leader does not want them
+	reserved  int  // its part of the account; only this field needs the lock of the Roster
+}
+
+// ReceivePieces handles the pieces of answers in a message of a worker. It returns commands like Review. After an
+// error, the caller must end the stream.
+//
+// Copying and decoding can take long. So the caller must not hold the lock that guards the Roster, and passes it
+// instead. Only one goroutine for each session may call ReceivePieces.
+func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]scheduler.Command, error) {
+	var out []scheduler.Command
+	for _, piece := range pieces {
+		if piece.GetRest() > maxAnswer {
+			return out, wave.ErrPieces
+		}
+		if piece.GetRest() > 0 && !x.arriving.isPartial {
+			lock.Lock()
+			if c := x.admitAnswer(piece, now); c != nil {
+				out = append(out, c)
+			}
+			lock.Unlock()
+		}
+		whole, err := x.arriving.join(piece)
+		if err != nil {
+			return out, err
+		}
+		if whole == nil {
+			continue
+		}
+		a, err := wave.DecodeAnswer(whole)
+		if err != nil {
+			return out, fmt.Errorf("the answer to a wave is invalid: %w", err)
+		}
+		size := memoryOf(a, len(whole))
+		lock.Lock()
+		x.sprints.release(&x.arriving.reserved)
+		if c := x.handleAnswer(a, size, now); c != nil {
+			out = append(out, c)
+		}
+		lock.Unlock()
+	}
+	return out, nil
+}
+
+// join returns an answer after its last piece, unless the leader skips it.
+func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
+	in.isPartial = piece.GetRest() > 0
+	if in.isSkipped {
+		in.isSkipped = in.isPartial
+		return nil, nil
+	}
+	return in.joiner.Add(piece.GetData(), piece.GetRest(), maxAnswer)
+}
+
+// admitAnswer gets the first of several pieces. It reserves the memory for their answer, or lets the leader skip it.
+// It returns the command that this makes due, or nil.
+func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *scheduler.AdvanceSprint {
+	place := wave.ReadPlace(wire.NewReader(first.Data))
+	p, h := x.sprintOf(place.Sprint)
+	if p == nil || !p.awaits(h, place) {
+		x.arriving.isSkipped = true
+		return nil
+	}
+	if x.sprints.reserve(&x.arriving.reserved, len(first.Data)+int(first.Rest)) {
+		return nil
+	}
+	x.arriving.isSkipped = true
+	p.refuseAnswer(now)
+	return p.nextCommand(now)
+}
+
+// sprintOf returns a running sprint and its holder for the worker, or nil if the session has no part in it.
+func (x *Session) sprintOf(number uint64) (*sprint, *holder) {
+	p := x.sprints.byNumber[number]
+	if p == nil || !p.isRunning() {
+		return nil, nil
+	}
+	h := p.byWorker[x.worker]
+	if h == nil || x.sprints.sessionOf(h) != x {
+		return nil, nil
+	}
+	return p, h
+}
+
+// handleAnswer returns the command that an answer makes due, or nil.
+func (x *Session) handleAnswer(a *wave.Answer, size int, now time.Time) *scheduler.AdvanceSprint {
+	x.sprints.now = now
+	p, h := x.sprintOf(a.Sprint)
+	switch {
+	case p == nil:
+		return nil
+	case a.Lost != "":
+		p.lose(fmt.Sprintf("worker %s has lost the variables of the loop: %.*s", x.worker, maxLostReason, a.Lost))
+	case p.awaits(h, a.Place):
+		p.takeAnswer(h, a, size, now)
+	default:
+		p.lose("worker " + x.worker + " has answered a wave out of turn")
+	}
+	return p.nextCommand(now)
+}

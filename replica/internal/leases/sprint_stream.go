@@ -1,0 +1,54 @@
+package leases
+
+import (
+	"time"
+
+	"farm/internal/api"
+	"farm/internal/work/wave"
+	"farm/scheduler"
+)
+
+// batchLink is a Link that encodes batches itself, so that large ones do not hold up the Roster. Later
+// instructions may pass a batch that runs a wave, but not the end of a sprint. Nobody changes a batch.
+type batchLink interface{ PushBatch(*wave.Batch) }
+
+func (x *Session) sendBatch(b *wave.Batch) {
+	if link, ok := x.link.(batchLink); ok {
+		link.PushBatch(b)
+		return
+	}
+	for data, rest := range wave.Pieces(b.Encode()) {
+		x.link.Push(&api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: data, Rest: rest}}})
+	}
+}
+
+// repeatBatches sends a new session the batches whose answers are missing, and ends their sprints. The
+// earlier stream may have swallowed the batch or the answer. The worker makes no call twice.
+func (x *Session) repeatBatches(now time.Time) {
+	for _, p := range x.sprints.all() {
+		h := p.byWorker[x.worker]
+		if h == nil || h.incarnation != x.incarnation || !h.isAwaited {
+			continue
+		}
+		repeated := *h.unheard
+		repeated.Order = wave.Repeat
+		x.sendBatch(&repeated)
+		if p.isRunning() {
+			p.end(now)
+		}
+	}
+}
+
+// tellEnd tells a worker that a sprint has ended. It does so once on each stream, before the first task that
+// reports the sprint. The last wave comes from the state, so a new leader can tell it too, and no worker hears
+// of an end that the log lacks.
+func (x *Session) tellEnd(d scheduler.Draft, round uint64) {
+	p := x.sprints.find(d.ReportsSprint)
+	p.Number, p.stage = d.ReportsSprint, ended
+	if p.toldEnd[x] {
+		return
+	}
+	p.toldEnd[x] = true
+	last := wave.Place{Sprint: d.ReportsSprint, Round: round, Wave: d.LastWave}
+	x.sendBatch(&wave.Batch{Place: last, Order: wave.End, Unheard: d.Unheard})
+}

@@ -1,0 +1,420 @@
+package leases
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/api"
+	"farm/internal/work/wave"
+	"farm/scheduler"
+)
+
+func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
+	s := newSprintScene(t)
+	s.answer(0, wave.Answer{Letters: letters("01a 02b 01c")})
+	s.answer(2, wave.Answer{Letters: letters("21d")})
+	s.wantSent("| |")
+	s.answer(1, wave.Answer{})
+	s.wantSent("| run 2.1 01a 01c 21d | run 2.1 02b")
+	s.answer(1, wave.Answer{Delivered: 3})
+	s.answer(2, wave.Answer{Delivered: 1, Local: 1})
+	s.wantSent("| | run 2.2")
+	s.now = s.now.Add(tellEvery - 1)
+	s.answer(2, wave.Answer{Delivered: 1})
+	s.wantSent("run 3.0 | run 3.0 | run 3.0")
+	if len(s.commands) > 0 || s.r.sprints.used > 100 {
+		t.Fatalf("it has %d bytes, and proposes %+v", s.r.sprints.used, s.commands)
+	}
+	s.wait(1)
+	if c := s.commit(); c.Round != 3 || c.Letters != 5 || c.Slowest != int64(tellEvery-1) {
+		t.Errorf("the command is %+v", c)
+	}
+	s.wait(tellEvery)
+	if len(s.commands) > 0 {
+		t.Errorf("without any news, it proposes %+v", s.commands[0])
+	}
+}
+
+func TestSprintEndsWithItsRound(t *testing.T) {
+	order := func(c scheduler.Command) func(*sprintScene) wave.Answer {
+		return func(s *sprintScene) wave.Answer {
+			s.step(c)
+			s.review()
+			return wave.Answer{}
+		}
+	}
+	for name, cause := range map[string]func(*sprintScene) wave.Answer{
+		"stop":       order(&scheduler.ChangeStep{ID: "l", Change: scheduler.StopStep}),
+		"drain":      order(&scheduler.DrainWorker{Worker: "w1", Drain: true}),
+		"other work": order(&scheduler.Submit{ID: "read", Namespace: "c1", Kind: scheduler.Run}),
+		"last round": order(&scheduler.OpenStep{ID: "l", Group: []string{"c0", "c1", "c2"}, Rounds: 2, StoreEvery: int64(time.Minute),
+			Task: &scheduler.Submit{Kind: scheduler.Run}}),
+		"wish of a worker": func(*sprintScene) wave.Answer { return wave.Answer{Exit: wave.AfterRound} },
+		"interval": func(s *sprintScene) wave.Answer {
+			s.now = s.now.Add(time.Minute) // without a review or a log entry
+			return wave.Answer{}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSprintScene(t)
+			a := cause(s)
+			a.Letters = letters("01a")
+			s.answerAll(a)
+			s.wantSent("| run 2.1 01a |")
+			s.answer(1, wave.Answer{})
+			s.wantEnd("2.1", "")
+		})
+	}
+}
+
+func TestOnlyAllVotesOfOneRoundEndASprint(t *testing.T) {
+	s := newSprintScene(t)
+	s.answerAll(wave.Answer{Votes: 1})
+	s.answer(0, wave.Answer{})
+	s.answer(1, wave.Answer{Votes: 1})
+	s.answer(2, wave.Answer{Votes: 1})
+	s.answer(0, wave.Answer{Local: 1})
+	s.answer(1, wave.Answer{Votes: 1})
+	s.answer(2, wave.Answer{Votes: 1})
+	s.answer(0, wave.Answer{Votes: 1})
+	s.wantEnd("4.1", "")
+}
+
+func TestSprintEndsWithItsWave(t *testing.T) {
+	large := wave.Letter{To: 1, Inputs: [][]byte{make([]byte, 600<<10)}}
+	broadcast := []wave.Letter{large, {To: 2, Inputs: large.Inputs}}
+	limit := func(bytes int) func(*sprintScene) { return func(s *sprintScene) { s.r.sprints.limit = bytes } }
+	for name, row := range map[string]struct {
+		prepare func(*sprintScene)
+		answer  wave.Answer // the last one, of w0
+		unheard string
+		isFull  bool
+	}{
+		"failure":       {answer: wave.Answer{Exit: wave.Failure}, unheard: "0"},
+		"other subtask": {answer: wave.Answer{Exit: wave.OtherSubtask}, unheard: "0"},
+		"full answer":   {answer: wave.Answer{Exit: wave.FullWave}, unheard: "0", isFull: true},
+		"many letters":  {answer: wave.Answer{Local: maxWaveLetters}, isFull: true},
+		"absurd count":  {answer: wave.Answer{Local: 1<<64 - 1}, isFull: true},
+		"hand-over":     {prepare: func(s *sprintScene) { s.r.HoldSprints(true) }},
+		"limit of a queue": {prepare: func(s *sprintScene) {
+			s.step(&scheduler.SetQueue{Name: scheduler.DefaultQueue, Concurrency: new(uint32(9))})
+			s.review()
+		}},
+		"no memory for an answer":  {prepare: limit(500 << 10), answer: wave.Answer{Letters: broadcast}, unheard: "0", isFull: true},
+		"no memory for its copies": {prepare: limit(1500 << 10), answer: wave.Answer{Letters: broadcast}, isFull: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSprintScene(t)
+			s.answer(1, wave.Answer{Letters: letters("12a")})
+			s.answer(2, wave.Answer{})
+			if row.prepare != nil {
+				row.prepare(s)
+			}
+			s.answer(0, row.answer)
+			s.wantSent("| |")
+			if end := s.wantEnd("2.0", row.unheard); end.IsFull != row.isFull {
+				t.Errorf("the end is %+v", end)
+			}
+		})
+	}
+}
+
+func TestEndlessExchangeReturnsToTheLog(t *testing.T) {
+	s := newSprintScene(t)
+	s.answerAll(wave.Answer{Local: 1})
+	s.r.sprints.byNumber[s.number].place.Wave = lastWave - 1
+	s.answer(0, wave.Answer{Local: 1})
+	s.answer(0, wave.Answer{Local: 1})
+	s.wantEnd(fmt.Sprint("2.", scheduler.MaxMessageDepth-1), "")
+}
+
+// Each wave is short, so without this rule the round would have no task that a person could cancel.
+func TestLongRoundOfAStoppedLoopReturnsToTheLog(t *testing.T) {
+	s := newSprintScene(t)
+	s.answerAll(wave.Answer{Local: 1})
+	for range 2 {
+		s.wait(longWave - 1)
+		s.answer(0, wave.Answer{Local: 1})
+	}
+	s.wantSent("run 2.1, run 2.2, run 2.3 | |")
+	s.step(&scheduler.ChangeStep{ID: "l", Change: scheduler.StopStep})
+	s.review()
+	s.answer(0, wave.Answer{Local: 1})
+	s.wantEnd("2.3", "")
+}
+
+func noteWith(text string) wave.Note {
+	outcome, _ := proto.Marshal(&api.Outcome{Stdout: []byte(text)})
+	return wave.Note{Outcome: outcome}
+}
+
+// output returns the first letter of each entry in the journal.
+func (s *sprintScene) output() (text string) {
+	for q := (scheduler.JournalQuery{Output: true}); ; {
+		j := s.s.Journal("l", nil, q)
+		for _, e := range j.Output {
+			text += fmt.Sprintf("%.1s", e.Text)
+		}
+		if !j.MoreOutput {
+			return text
+		}
+		q.FromEntry = j.NextEntry
+	}
+}
+
+func TestLongWaveReturnsToTheLog(t *testing.T) {
+	for isHeld, limit := range map[bool]time.Duration{false: longWave, true: heldWave} {
+		s := newSprintScene(t)
+		s.wait(limit - 1)
+		s.answerAll(wave.Answer{Letters: letters("01a 02b")})
+		s.answer(2, wave.Answer{})
+		s.r.HoldSprints(isHeld)
+		s.wait(limit - 1)
+		if c := s.commit(); c != nil && c.End != nil {
+			t.Fatal("it ends early")
+		}
+		s.wait(1)
+		s.answer(1, wave.Answer{Letters: letters("10c"), Notes: []wave.Note{{Position: 1, Outcome: noteWith("late").Outcome}}})
+		s.wantSent("| run 2.1 01a | run 2.1 02b")
+		if end := s.wantEnd("2.1", "1"); end.Elapsed != int64(2*limit-1) || s.output() != "" {
+			t.Errorf("the end is %+v, and the output %q", end, s.output())
+		}
+	}
+}
+
+func TestAnswerBeyondTheMemoryIsSkippedFromItsFirstPiece(t *testing.T) {
+	s := newSprintScene(t)
+	s.r.sprints.limit = 4 << 20
+	body := [][]byte{make([]byte, 5<<19)}
+	first := s.pieces(wave.Answer{Letters: []wave.Letter{{From: 0, To: 2, Inputs: body}}})
+	second := s.pieces(wave.Answer{Letters: []wave.Letter{{From: 1, To: 2, Inputs: body}}})
+	s.receive(0, first[0])
+	s.receive(1, second[0])
+	if used := s.r.sprints.used; used < len(body[0]) || used > 3<<20 || s.r.sprints.byNumber[s.number].isRunning() {
+		t.Errorf("it counts %d bytes, or the sprint goes on", used)
+	}
+	s.receive(1, second[1:]...)
+	s.receive(0, first[1])
+	s.workers[0].session.StreamBroke(s.now)
+	s.review()
+	if end := s.wantEnd("2.0", "012"); !end.IsFull {
+		t.Errorf("the end is %+v", end)
+	}
+}
+
+func TestLettersCountUntilTheirReceiversHaveAnswered(t *testing.T) {
+	const size = 3 << 20
+	s := newSprintScene(t)
+	s.answerAll(wave.Answer{Letters: []wave.Letter{{To: 1, Call: "a", Inputs: [][]byte{make([]byte, size)}}}})
+	s.wantSent("| run 2.1 a |")
+	if used := s.r.sprints.used; used < 2*size || used > 2*size+1000 {
+		t.Errorf("it counts %d bytes for the answer and the batch", used)
+	}
+	s.answer(1, wave.Answer{})
+	if used := s.r.sprints.used; used != 0 {
+		t.Errorf("it counts %d bytes after the round", used)
+	}
+}
+
+func TestInvalidPiecesEndTheStream(t *testing.T) {
+	for _, piece := range []*api.WavePiece{nil, {Data: []byte{1}}, {Data: []byte{1}, Rest: 1 << 63}} {
+		s := newSprintScene(t)
+		if _, err := s.r.ReceivePieces(s.workers[0].session, []*api.WavePiece{piece}, s.now, new(sync.Mutex)); err == nil {
+			t.Errorf("%v is accepted", piece)
+		}
+	}
+}
+
+func TestDoubtfulAnswerLosesTheStretch(t *testing.T) {
+	const invalid, outOfTurn = "w0 has sent an invalid answer", "w0 has answered a wave out of turn"
+	for name, row := range map[string]struct {
+		answers []wave.Answer
+		cause   string
+	}{
+		"lost draft":      {[]wave.Answer{{}, {Lost: "killed"}}, "w0 has lost the variables of the loop: killed"},
+		"second answer":   {[]wave.Answer{{}, {}}, outOfTurn},
+		"other round":     {[]wave.Answer{{Place: wave.Place{Round: 3}}}, outOfTurn},
+		"other wave":      {[]wave.Answer{{Place: wave.Place{Round: 2, Wave: 1}}}, outOfTurn},
+		"foreign sender":  {[]wave.Answer{{Letters: letters("12a")}}, invalid},
+		"no sender":       {[]wave.Answer{{Letters: []wave.Letter{{From: -1, To: 1}}}}, invalid},
+		"no receiver":     {[]wave.Answer{{Letters: letters("03a")}}, invalid},
+		"own receiver":    {[]wave.Answer{{Letters: letters("00a")}}, invalid},
+		"foreign note":    {[]wave.Answer{{Notes: []wave.Note{{Position: 1}}}}, invalid},
+		"oversized note":  {[]wave.Answer{{Notes: []wave.Note{{Outcome: make([]byte, scheduler.MaxOutcome+1)}}}}, invalid},
+		"too many voters": {[]wave.Answer{{Votes: 2}}, invalid},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSprintScene(t)
+			for _, a := range row.answers {
+				s.answer(0, a)
+			}
+			s.wantLoss(row.cause)
+			s.wantSent("abandon 0.0 | abandon 0.0 | abandon 0.0")
+		})
+	}
+}
+
+func TestLostWorkerLosesTheSprint(t *testing.T) {
+	s := newSprintScene(t)
+	s.step(&scheduler.WorkerLost{Worker: "w1", Incarnation: 1})
+	s.review()
+	s.wantLoss("c1 was lost")
+}
+
+func TestFailedReportAbandonsTheCallsOfOtherWorkers(t *testing.T) {
+	for _, hasNewLeader := range []bool{false, true} {
+		s := newSprintScene(t)
+		s.wait(longWave)
+		s.commit()
+		if hasNewLeader {
+			s.changeLeader()
+		}
+		s.takeSent()
+		task := s.s.Head("c0")
+		s.step(&scheduler.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "w0", Incarnation: 1, Status: scheduler.Stopped, Epoch: task.Epoch,
+			BaseVersion: s.s.Namespace("c0").Version})
+		s.wantSent("abandon 0.0 | abandon 0.0 | abandon 0.0")
+		s.wantNoMemory()
+	}
+}
+
+func TestEachStreamHearsTheEndOnce(t *testing.T) {
+	s := newSprintScene(t)
+	s.answerAll(wave.Answer{Exit: wave.AfterRound})
+	s.commit()
+	s.takeSent()
+	task := s.s.Head("c0")
+	s.step(&scheduler.Return{Worker: "w0", Incarnation: 1, Attempts: []scheduler.AttemptRef{{Task: task.ID, Number: task.Attempt}}})
+	s.wantSent("report | |")
+}
+
+func TestBrokenStreamCostsNoRound(t *testing.T) {
+	t.Run("between two batches", func(t *testing.T) {
+		s := newSprintScene(t)
+		s.answer(0, wave.Answer{})
+		old := s.workers[0]
+		s.connect(0)
+		s.workers[0], old = old, s.workers[0]
+		s.answer(0, wave.Answer{Lost: "on the old stream"})
+		s.workers[0] = old
+		s.answer(1, wave.Answer{})
+		s.answer(2, wave.Answer{})
+		s.wantSent("run 3.0 | run 3.0 | run 3.0")
+	})
+	t.Run("before a batch", func(t *testing.T) {
+		s := newSprintScene(t)
+		s.answer(1, wave.Answer{})
+		s.workers[1].session.StreamBroke(s.now)
+		s.answer(0, wave.Answer{Letters: letters("01a")})
+		s.answer(2, wave.Answer{})
+		s.wantSent("| |")
+		s.connect(1)
+		s.wantSent("| repeat 2.1 01a |")
+		s.review()
+		s.wantEnd("2.1", "1")
+	})
+	t.Run("after the end", func(t *testing.T) {
+		s := newSprintScene(t)
+		s.answer(0, wave.Answer{})
+		s.wait(longWave)
+		s.commit()
+		s.takeSent()
+		s.connect(0)
+		s.connect(1)
+		s.wantSent("end 2.0, report | repeat 2.0 c1, end 2.0 unheard, report |")
+	})
+}
+
+func TestNewLeaderMeetsASprint(t *testing.T) {
+	t.Run("with progress", func(t *testing.T) {
+		s := newSprintScene(t)
+		s.answerAll(wave.Answer{})
+		s.wait(tellEvery)
+		s.commit()
+		s.changeLeader()
+		s.wantSent("| |")
+		s.wantLoss("the leader has changed")
+	})
+	t.Run("after its end", func(t *testing.T) {
+		s := newSprintScene(t)
+		s.answerAll(wave.Answer{Exit: wave.OtherSubtask})
+		s.commit()
+		s.changeLeader()
+		s.wantSent("end 2.0 unheard, report | end 2.0, report | end 2.0, report")
+	})
+	t.Run("before its first wave", func(t *testing.T) {
+		s := newOpeningScene(t)
+		s.r.HoldSprints(true)
+		s.succeed()
+		s.wait(longWave)
+		s.wantSent("| |")
+		if s.r.RunsSprints() || len(s.commands) > 0 {
+			t.Fatalf("the leader cannot hand over, and proposes %v", s.commands)
+		}
+		s.changeLeader()
+		s.wantSent("run 2.0 c0 | run 2.0 c1 | run 2.0 c2")
+	})
+}
+
+func TestHandOverWaitsUntilTheLogHasTheEnd(t *testing.T) {
+	s := newSprintScene(t)
+	s.r.HoldSprints(true)
+	before := s.r.RunsSprints()
+	s.answerAll(wave.Answer{})
+	proposed := s.r.RunsSprints()
+	s.commit()
+	if after := s.r.RunsSprints(); !before || !proposed || after {
+		t.Errorf("RunsSprints returns %v, %v and %v", before, proposed, after)
+	}
+}
+
+func TestCommandIsRepeatedAfterAnError(t *testing.T) {
+	for _, isApplied := range []bool{false, true} {
+		s := newSprintScene(t)
+		s.answerAll(wave.Answer{Notes: []wave.Note{noteWith("a")}})
+		s.wait(tellEvery)
+		c := s.commands[0]
+		s.answerAll(wave.Answer{Notes: []wave.Note{noteWith("b")}, Exit: wave.AfterRound})
+		if len(s.commands) != 1 {
+			t.Fatalf("%d commands are on their way", len(s.commands))
+		}
+		if isApplied {
+			s.step(c)
+		}
+		s.commands = nil
+		s.r.Reviewed(c, errors.New("no majority"))
+		s.review()
+		s.wantEnd("3.0", "")
+		if got := s.output(); got != "ab" {
+			t.Errorf("the output is %q", got)
+		}
+	}
+}
+
+func TestWavesWaitForTheLogToTakeTheirOutput(t *testing.T) {
+	s := newSprintScene(t)
+	var notes []wave.Note
+	for _, letter := range "abcdef" {
+		notes = append(notes, noteWith(strings.Repeat(string(letter), 200<<10)))
+	}
+	s.answerAll(wave.Answer{Notes: notes})
+	s.review()
+	s.wantSent("| |")
+	if c := s.commands[0].(*scheduler.AdvanceSprint); len(s.commands) != 1 || len(c.Notes) != 1 {
+		t.Fatalf("it proposes %d commands, and the first has %d notes", len(s.commands), len(c.Notes))
+	}
+	s.commit()
+	s.wantSent("run 3.0 | run 3.0 | run 3.0")
+	s.answerAll(wave.Answer{Notes: slices.Clone(notes[:2]), Exit: wave.AfterRound})
+	s.wantEnd("3.0", "")
+	if got := s.output(); got != "abcdefab" {
+		t.Errorf("the output is %q", got)
+	}
+}

@@ -1,0 +1,184 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/internal/api"
+	"farm/internal/work/trouble"
+	"farm/scheduler"
+)
+
+// This file checks that farm's advice is safe: no heard failure runs again, no timer fires early, and no
+// object waits unseen.
+
+// likeScheduled is a part of the IDs that schedules give to their tasks. Clients use it too.
+const likeScheduled = ".run-"
+
+// expectedHearing says whether a client has waited for a task.
+type expectedHearing struct {
+	isRelied bool // its sender counts on it, so no client's wait makes it heard
+	awaited  bool // farm knows that a client has waited
+	replaced bool // by a retry of its job
+}
+
+// hasCaller reports whether a client has made the call for now.
+func (k *expectedTask) hasCaller() bool {
+	return k.call.sender == "" && !k.call.isTimer
+}
+
+// isHeard reports whether a client or a sender may know that a task has failed or is cancelled.
+func (k *expectedTask) isHeard() bool {
+	if k.call == nil {
+		return k.awaited
+	}
+	isDeclinedRequest := k.call.reply != nil && k.call.declined && k.final == scheduler.Failed
+	return k.call.isFront || k.call.replied || k.awaited || k.hasCaller() || isDeclinedRequest
+}
+
+// hearCommands returns what a client sends after it has waited for one of the failed tasks.
+func (c *checker) hearCommands(e *Event) []scheduler.Command {
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(c.tasks)), func(id string) bool {
+		k := c.tasks[id]
+		return k.final != scheduler.Failed || k.job != "" || k.isHeard()
+	})
+	if len(ids) == 0 {
+		return nil
+	}
+	id := ids[uint64(e.N)%uint64(len(ids))]
+	return []scheduler.Command{&scheduler.Hear{ID: id, Order: c.state.Task(id).Order}}
+}
+
+// followHearing follows a client that has waited for a task after its submission.
+func (c *checker) followHearing(x *scheduler.Hear) {
+	k := c.tasks[x.ID]
+	if k == nil || k.isRelied {
+		return
+	}
+	if k.final == scheduler.Failed && c.state.Task(k.id).Order == x.Order {
+		k.awaited = true
+	}
+}
+
+func (k *expectedTask) isObjectsTimer() bool {
+	return k.call != nil && k.call.sender != "" && k.call.isTimer
+}
+
+// isOwed reports whether a task is a cancelled reply for which its object waits.
+func (k *expectedTask) isOwed() bool {
+	return k.final == scheduler.Cancelled && k.call.request != nil && k.canStillRun()
+}
+
+// checkOwed checks that the status counts the cancelled replies for which objects wait.
+func (o *operator) checkOwed(problems []*api.Problem) {
+	owed := 0
+	for _, k := range o.calls {
+		if k.isOwed() {
+			owed++
+		}
+	}
+	countsThem := func(p *api.Problem) bool {
+		return strings.Contains(p.Message, fmt.Sprintf("were cancelled (%d)", owed))
+	}
+	if owed > 0 && !slices.ContainsFunc(problems, countsThem) {
+		o.w.fail("unseen", "objects wait for %d cancelled replies, but the status has %v", owed, problems)
+	}
+}
+
+// checkSeen checks that the status shows each failure that nobody has heard.
+// An outdated change is no failure, because its client plans it again. Nor is a replaced task.
+func (o *operator) checkSeen(problems []*api.Problem) {
+	o.checkOwed(problems)
+	o.checkWaitsSeen(problems)
+	o.checkLoopsSeen(problems)
+	o.checkCautions()
+	var shown []*expectedTask
+	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return p.Kind == string(trouble.Failed) && p.Subject == "tasks" }) {
+		shown = slices.DeleteFunc(o.inState("unheard"), func(k *expectedTask) bool { return k.replaced })
+	}
+	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
+		k := o.tasks[id]
+		isFailure := k.final == scheduler.Failed && !k.replaced
+		isUnheard := isFailure && !k.isHeard() && !o.state.Task(id).Outdated()
+		switch isShown := slices.Contains(shown, k); {
+		case isShown && !isUnheard:
+			o.w.fail("advice", "farm calls task %s unheard, whose failure somebody has heard", id)
+		case isUnheard && !isShown:
+			o.w.fail("unseen", "nobody has heard the failure of task %s, and the status does not show it", id)
+		}
+	}
+}
+
+// dueAfterRetry returns the time before which a retried task must not start.
+func (k *expectedTask) dueAfterRetry() int64 {
+	if k.isObjectsTimer() && k.highest == 0 {
+		return k.due
+	}
+	return 0
+}
+
+// checkRequestsNamed checks the remark of a task that removes or restores an object, before its replies end.
+func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
+	if strings.Contains(remark, "open request") {
+		return
+	}
+	for _, k := range c.calls {
+		if k.namespace == by.namespace && k.call.request != nil && k.canStillRun() {
+			c.w.fail("unseen", "task %s does not name the open request %s, but says %q", by.id, k.call.request.id, remark)
+		}
+	}
+}
+
+// checkAftermath changes the checker's state, so it is the last check of a history.
+func (o *operator) checkAftermath() {
+	o.checkSeen(o.problems())
+	o.checkRetriesWithoutCautions()
+	o.checkRemovedFailures(o.inState("unconfirmed"))
+	o.checkWeeksLater()
+	o.checkRemovedFailures(o.inState("unheard"))
+	o.checkRemovedFailures(o.owedReplies())
+	for _, p := range o.problems() {
+		if p.Kind == string(trouble.Failed) {
+			o.w.fail("advice", "after the removal of all failures the status says: %s", p.Message)
+		}
+	}
+}
+
+// checkRemovedFailures checks that farm accepts the removal of the failed tasks that its status shows.
+func (o *operator) checkRemovedFailures(list []*expectedTask) {
+	for _, k := range list {
+		if r := o.state.Step(&scheduler.PurgeTask{ID: k.id}); r.Code != scheduler.OK {
+			o.w.fail("advice", "task %s cannot be removed: %s", k.id, r.Detail)
+		}
+	}
+}
+
+// checkWeeksLater lets the retention period pass. Each failed timer or reply that an object wants must
+// still be a problem, and at the newest level so must each other unheard message of an object.
+func (o *operator) checkWeeksLater() {
+	if len(o.calls) == 0 {
+		return
+	}
+	before := o.inState("unheard")
+	for range 2 {
+		o.state.Advance(o.state.Clock + 2*scheduler.Retention)
+	}
+	o.checkOwed(o.problems())
+	unheard := o.inState("unheard")
+	for _, k := range before {
+		isMessage := k.call != nil && k.call.sender != "" && !k.call.isTied()
+		if isMessage && o.state.Level == scheduler.NewestLevel && !slices.Contains(unheard, k) {
+			o.w.fail("unseen", "weeks later the failed message %s is no problem any more", k.id)
+		}
+	}
+	for _, k := range o.calls {
+		if !k.call.isTied() || k.final != scheduler.Failed {
+			continue
+		}
+		if isProblem := slices.Contains(unheard, k); isProblem != k.canStillRun() {
+			o.w.fail("unseen", "weeks later the failed call %s has problem=%t and wanted=%t", k.id, isProblem, k.canStillRun())
+		}
+	}
+}

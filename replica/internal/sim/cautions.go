@@ -1,0 +1,140 @@
+package sim
+
+import (
+	"slices"
+
+	"farm/internal/api"
+	"farm/internal/work/caution"
+	"farm/scheduler"
+)
+
+// The operator retries each failed task without a caution, as "farm task retry --all
+// --without-cautions" does. This file checks against the model that this does no harm, and that the
+// cautions do not keep ordinary messages from their retry.
+
+// failedTasks returns the failed tasks with and without cautions.
+func (o *operator) failedTasks() (with []*api.Task, without []*expectedTask) {
+	for _, t := range o.listed(&api.SearchTasks{List: &api.ListTasks{State: "failed"}}) {
+		if len(t.GetCautions().GetCodes()) > 0 {
+			with = append(with, t)
+		} else {
+			without = append(without, o.tasks[t.Id])
+		}
+	}
+	return with, without
+}
+
+func (o *operator) retryInBulk(k *expectedTask) *scheduler.Retry {
+	return &scheduler.Retry{ID: k.id, Request: o.nextCallName(), Selected: true}
+}
+
+func (o *operator) retryWithoutCautions(advice) {
+	_, without := o.failedTasks()
+	for _, k := range without {
+		o.send(o.retryInBulk(k))
+	}
+}
+
+// harmOfRetry returns the damage that the retry of a failed task could do according to the model, or "".
+func (o *operator) harmOfRetry(k *expectedTask) string {
+	isEarly := k.highest == 0 && k.due > o.state.Clock && k.dueAfterRetry() == 0
+	switch {
+	case k.isHeard(), k.unique != nil:
+		return "run twice"
+	case isEarly:
+		return "run early"
+	case k.deadline != 0 && k.deadline <= o.state.Clock:
+		return "run after its deadline"
+	case k.namespace != "" && k.kind != scheduler.Drop && o.version(k.namespace) == 0:
+		return "run in a removed object"
+	}
+	return ""
+}
+
+// isOrdinaryMessage reports whether a task is a message with code, whose retry depends on no other task.
+func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
+	if k.call == nil || k.call.sender == "" || k.step != nil {
+		return false
+	}
+	standsAlone := !k.call.isTied() && k.call.reply == nil && len(k.after) == 0
+	return standsAlone && !k.call.orphaned && o.isServed(k)
+}
+
+// hasSequel reports whether the model can explain the cautions of a failed task. It checks the three
+// cautions that need a later event: a retry, a namespace that was created again, or a later message
+// that has succeeded. It finds only cautions without a reason. The generated histories of package
+// scheduler find the missing ones.
+func (o *operator) hasSequel(k *expectedTask, codes []string) bool {
+	isUnfounded := func(code string) bool {
+		switch code {
+		case caution.Late:
+			return k.retries == 0
+		case caution.NoNamespace:
+			return k.retries == 0 && o.namespaces[k.namespace].createdAfter < k.number
+		case caution.Overtaken:
+			return !o.hasSucceededMessage(k.call.sender, k.namespace)
+		}
+		return true
+	}
+	return !slices.ContainsFunc(codes, isUnfounded)
+}
+
+func (o *operator) hasSucceededMessage(sender, receiver string) bool {
+	for _, k := range o.tasks {
+		if k.call != nil && k.call.sender == sender && k.namespace == receiver && k.final == scheduler.Succeeded {
+			return true
+		}
+	}
+	return false
+}
+
+// checkCautions checks that each harmful retry has a caution, and that no harmless message has one.
+func (o *operator) checkCautions() {
+	with, without := o.failedTasks()
+	for _, k := range without {
+		if harm := o.harmOfRetry(k); harm != "" {
+			o.w.fail("caution", "task %s has no caution, although it could %s", k.id, harm)
+		}
+	}
+	for _, t := range with {
+		if k := o.tasks[t.Id]; o.isOrdinaryMessage(k) && o.harmOfRetry(k) == "" && !o.hasSequel(k, t.Cautions.Codes) {
+			o.w.fail("caution", "the ordinary message %s has the cautions %v", k.id, t.Cautions)
+		}
+	}
+}
+
+// checkRetriesWithoutCautions retries these tasks in a copy of the state. Each must be live again.
+func (o *operator) checkRetriesWithoutCautions() {
+	_, without := o.failedTasks()
+	if len(without) == 0 {
+		return
+	}
+	s := o.reloaded().state
+	for _, k := range without {
+		if r := s.Step(o.retryInBulk(k)); r.Code != scheduler.OK && !r.Full {
+			o.w.fail("caution", "task %s has no caution, but its retry is refused: %s", k.id, r.Detail)
+		}
+	}
+}
+
+// completeMessages lets the operator retry the failed messages without a caution once all faults are
+// over. Each must run again, and must not fail again unless its code always does.
+func (o *operator) completeMessages() {
+	_, without := o.failedTasks()
+	retriesBefore := map[*expectedTask]int{}
+	messages := slices.DeleteFunc(without, func(k *expectedTask) bool { return k.call == nil || k.call.sender == "" })
+	for _, k := range messages {
+		retriesBefore[k] = k.retries
+		o.send(o.retryInBulk(k))
+	}
+	o.w.faultsEnd = o.w.now
+	o.w.runUntilFinished()
+	_, stillFailed := o.failedTasks()
+	for _, k := range messages {
+		alwaysFails := k.work.op == opDecline || k.work.op == opPermanent
+		hasRun := k.retries > retriesBefore[k]
+		if slices.Contains(stillFailed, k) && (!hasRun || !alwaysFails) {
+			o.w.fail("caution", "the message %s has no caution, but its retry has not completed it", k.id)
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+	"farm/internal/chunk"
+	"farm/internal/work/kinds"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// In a plan with effects, the loop of stretches.go calls methods that do what no drop of a stretch could
+// take back: they set timers, send requests, choose IDs and unique keys, and remove their objects.
+//
+// The effects are random, so a repeated round has other ones. Each has a random number, which its call adds
+// to the variable sentKey, and its task to gotKey. So the committed variables show whether an effect
+// belongs to a round that counts, and how often it has happened.
+
+// Operations of the tasks that the effects create.
+const (
+	opEffect = "effect" // adds n to gotKey
+	opEstate = "estate" // brings the money of a removed member to the next one
+)
+
+const (
+	sentKey        = "sent"
+	gotKey         = "got"
+	effectReceiver = "w"
+	callsPerEffect = 60
+	awaitedEvery   = 3 // replaces callsPerEffect in a stretch while an event waits for an effect
+	plateProgram   = "plate program"
+	// chosenPrefix begins the IDs that the calls choose.
+	chosenPrefix = stretchedID + "-"
+	// atEffect is the moment at which a call with an effect ends.
+	atEffect = "effect"
+)
+
+// selfCancelRound has a removal that cancels a message of the same wave, which its member has sent to itself.
+// No stretch can withhold that, so the loop repeats the round as an ordinary one.
+const selfCancelRound = 20
+
+// removalMark follows a deed in deedsIn whose call removes its member.
+const removalMark = "gone "
+
+// removingDeed returns the call that removes a member in a round, or "". Only the first member removes
+// itself. It has no named timers and no requests, because a removal would cancel them.
+func (p *Plan) removingDeed(round, position, size int) string {
+	isGreeted := round%size == position
+	switch {
+	case !p.effects || position != 0:
+	case round%7 == 0 && !isGreeted:
+		return fmt.Sprint(opTurn, round)
+	case round%11 == 0 && !isGreeted, round == selfCancelRound && isGreeted:
+		return fmt.Sprint(opPay, round)
+	case round%8 == 0 && isGreeted: // further greetings follow in that wave
+		return fmt.Sprint(opGreet, round, "by0")
+	}
+	return ""
+}
+
+// afterRemovals returns the deeds that a member still has.
+func afterRemovals(deeds string) string {
+	if i := strings.LastIndex(deeds, removalMark); i >= 0 {
+		return deeds[i+len(removalMark):]
+	}
+	return deeds
+}
+
+// addCrashesAroundEffects adds faults between the report of an effect and the end of its store.
+func (d *planner) addCrashesAroundEffects() {
+	if !d.plan.effects {
+		return
+	}
+	for range d.below(4) {
+		e := Event{At: oneOf(d, 0, time.Millisecond, 5*time.Millisecond), For: 200 * time.Millisecond}
+		e.Do, e.Who = oneOf(d, doKill, doCut), fmt.Sprint("w", 1+d.below(len(d.plan.Slots)))
+		if d.below(3) == 0 {
+			e.Do, e.Who = doCrash, fmt.Sprint("n", 1+d.below(d.plan.Nodes))
+		}
+		e.When = fmt.Sprint(oneOf(d, atEffect, atStore), "@", 2+d.below(20))
+		d.add(e)
+	}
+}
+
+// methodPart returns the part of a loop with effects.
+func methodPart() *scheduler.Submit {
+	call := message("", effectReceiver, "Plate", work{op: opTurn}) // only a call in some namespace is a method
+	call.Kind = string(kinds.Program)
+	c, err := apiconv.Submit(call)
+	if err != nil {
+		panic(err)
+	}
+	content := chunk.Manifest{Size: uint64(len(plateProgram)), Chunks: []chunk.Hash{chunk.HashOf([]byte(plateProgram))}}
+	c.Options.Attached = &scheduler.Attachments{Program: []scheduler.Executable{{Arch: arch, Content: content}}}
+	return c
+}
+
+// sendInLoop adds a message to the report of a call.
+func (x *execution) sendInLoop(r *api.Complete, namespace string, k work) *api.Submit {
+	m := &api.Submit{Id: fmt.Sprint(x.Task, "/", len(r.Submits)+1), Namespace: namespace, Kind: x.Assign.Kind}
+	m.Work = &api.Work{IsMessage: true, Call: "do", Inputs: [][]byte{k.body()}}
+	if m.Kind == string(kinds.Program) {
+		m.Work.Call = methodOf("Plate")
+	}
+	r.Submits = append(r.Submits, m)
+	return m
+}
+
+// addEffect sometimes adds an effect to the report of a call. It returns the addition to sentKey.
+func (x *execution) addEffect(r *api.Complete) (sent string) {
+	w, place := x.worker.w, x.Place()
+	luck := hashOf(fmt.Sprint("effect ", x.Task, x.Number, w.now))
+	isAwaited := slices.ContainsFunc(w.waiting, func(e *Event) bool { return e.waitsFor(atEffect, place.Round) })
+	isFrequent := isAwaited && x.InStretch()
+	isDue := luck>>4%callsPerEffect == 0 || (isFrequent && luck>>4%awaitedEvery == 0)
+	isErased := w.plan.removingDeed(place.Round, place.Position, len(place.Group)) != "" // its sentKey might never commit
+	if !w.plan.effects || place.Position < 0 || !isDue || isErased {
+		return ""
+	}
+	send := func(namespace string) *api.Submit {
+		w.lastEffect++
+		sent += fmt.Sprint(w.lastEffect, " ")
+		return x.sendInLoop(r, namespace, work{op: opEffect, n: w.lastEffect})
+	}
+	delay := int64(chosenBy(fmt.Sprint(luck), time.Microsecond, w.plan.Task, 20*w.plan.Task))
+	own, mayTie := place.Group[place.Position], place.Position > 0
+	switch kind := luck >> 16 % 5; {
+	case kind == 0 && mayTie:
+		timer := send(own)
+		timer.Delay = delay
+		r.Timers = append(r.Timers, &api.TimerChange{Name: fmt.Sprint("timer", w.lastEffect), Task: timer.Id})
+	case kind == 1 && mayTie:
+		request, reply := send(effectReceiver), send(own)
+		reply.After, reply.AfterWhen = []string{request.Id}, "finished"
+		r.Replies = append(r.Replies, reply.Id)
+	case kind == 2:
+		m := send(effectReceiver)
+		m.Id = fmt.Sprint(chosenPrefix, w.lastEffect)
+	case kind == 3:
+		m := send(effectReceiver)
+		m.Unique = &api.Unique{Key: fmt.Sprint("key", w.lastEffect), While: "running"}
+	default:
+		send(effectReceiver).Delay = delay
+	}
+	w.reach(atEffect, place.Round)
+	return sent
+}
+
+// runEffect completes the report of a task that an effect has created.
+func (x *execution) runEffect(report *attempts.Report) {
+	w, number := x.worker.w, fmt.Sprint(x.work.n)
+	if !w.checker.storedEffects[number] {
+		w.fail("effect", "task %s runs, although no member has stored its effect %s", x.Task, number)
+	}
+	addChanges(report, &scheduler.Delta{Put: []scheduler.Item{{Key: gotKey, Value: []byte(x.cachedItems()[gotKey] + number + " ")}}})
+}
+
+// followStoredEffects adds the effects in the committed variables of a member.
+func (c *checker) followStoredEffects(items map[string]string) {
+	for number := range strings.FieldsSeq(items[sentKey]) {
+		c.storedEffects[number] = true
+	}
+}
+
+// checkEffects checks at the end of a history that each stored effect has happened once.
+func (c *checker) checkEffects() {
+	happened := map[string]int{}
+	for _, name := range letters(stretchedGroup + effectReceiver) {
+		for number := range strings.FieldsSeq(namespaceItems(c.state, name)[gotKey]) {
+			happened[number]++
+		}
+	}
+	isGivenUp := slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool { return x.isStretched() && x.isGivenUp() })
+	for _, number := range slices.Sorted(maps.Keys(c.storedEffects)) {
+		if count := happened[number]; count > 1 || (count == 0 && !isGivenUp) {
+			c.w.fail("effect", "the stored effect %s has happened %d times", number, count)
+		}
+	}
+	c.w.stats.effects += len(c.storedEffects)
+	c.w.stats.voidEffects += c.w.lastEffect - len(c.storedEffects)
+}

@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"farm/internal/api"
+	"farm/scheduler"
+)
+
+// This file lets a call of the loop in stretches.go fail, and checks what the loop then shows and repeats.
+
+// doFail lets the next call that ends in a member fail N times, and for good if Op is opPermanent. The
+// loop has one retry.
+const doFail = "fail"
+
+// plannedFailure is the progress of doFail.
+type plannedFailure struct {
+	event *Event
+	call  string // see execution.callName; empty until the first failure
+	round int
+	count int // failures so far
+
+	isInStretch bool // the last failure has dropped a stretch
+	isFinal     bool // no retry is left, and nobody has resumed the loop
+}
+
+// callName names a call, and is the same if its round runs again.
+func (x *execution) callName() string { return fmt.Sprint(x.deed(), " in ", x.Assign.Namespace) }
+
+// failAsPlanned reports whether a call fails because of doFail, and then completes its report.
+func (x *execution) failAsPlanned(r *api.Complete) bool {
+	f := &x.worker.w.failure
+	if f.event == nil || f.count >= int(f.event.N) || x.Place().Position < 0 {
+		return false
+	}
+	if f.call != "" && f.call != x.callName() {
+		return false
+	}
+	f.call, f.round, f.isInStretch = x.callName(), x.Place().Round, x.InStretch()
+	f.count++
+	f.isFinal = f.event.Op == opPermanent || f.count > int(partCommand(stretchedID).Retries)
+	r.Ending = api.Ending_FAILURE
+	if f.event.Op == opPermanent {
+		r.Ending = api.Ending_PERMANENT
+	}
+	return true
+}
+
+// checkFailedRound checks a call that begins for the second time.
+func (w *world) checkFailedRound(x *execution) {
+	f := &w.failure
+	mayEndRound := !f.isInStretch && x.callName() != f.call // an ordinary round goes on as far as it can
+	if f.isFinal && x.Place().Round >= f.round && !mayEndRound {
+		w.fail("failure", "the call %s runs again, although the call %s has failed and has no retry left", x.callName(), f.call)
+	}
+}
+
+// checkFailedLoop checks the loop of an undisturbed plan after each command.
+func (c *checker) checkFailedLoop(x *expectedStep, got *scheduler.StepInfo) {
+	f := &c.w.failure
+	switch {
+	case f.isFinal && int(got.Done) >= f.round:
+		c.w.fail("failure", "the call %s has failed for good, but the loop has stored round %d", f.call, got.Done)
+	case got.State != scheduler.Failed || got.Failures == 0:
+	case slices.ContainsFunc(c.w.plan.Events, func(e Event) bool { return e.Do == doRevoke }): // it refuses the messages
+	case !f.isFinal:
+		c.w.fail("failure", "the loop has failed, although each call has had a retry left: %+v", *got)
+	case int(got.Done) != f.round-1:
+		c.w.fail("failure", "the call %s has failed the loop, which shows round %d", f.call, got.Done)
+	default:
+		c.compareWithUnbroken(x, got.Done, f.isInStretch)
+	}
+}

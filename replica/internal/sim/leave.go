@@ -1,0 +1,166 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+	"farm/internal/work/kinds"
+	"farm/scheduler"
+)
+
+// This file has workers and nodes that leave on purpose, as after SIGTERM, and join again later.
+
+// Verbs of planned ends.
+const (
+	doLeave    = "leave"    // worker Who drains, ends, and starts again after For
+	doRetire   = "retire"   // an operator drains worker Who, and kills it when that command returns; it starts again after For
+	doExpire   = "expire"   // the farm learns that worker Who ends after For, and it then ends without a drain
+	doShutdown = "shutdown" // all nodes stop in order, and start again after For
+	doRevoke   = "revoke"   // remove the token of byOwner
+)
+
+const (
+	// drainTimeout is the time after which a leaving worker ends anyway.
+	drainTimeout = 10 * time.Second
+	// returnTime is the time in which such a worker gives its attempts back.
+	returnTime = 100 * time.Millisecond
+)
+
+// byOwner opens a step with a token of its own, which doToken creates.
+const byOwner = "owner"
+
+var ownerGrant = scheduler.Grant{Name: byOwner, Key: scheduler.Fingerprint{4}, Role: scheduler.RoleRun,
+	Namespaces: []string{"*"}, Queues: []string{"*"}, Allow: []string{string(kinds.Program)}}
+
+func ownerID() string { return scheduler.TokenID(ownerGrant.Name, ownerGrant.Key) }
+
+// addPlannedEnds lets some workers leave, together or one after another.
+func (d *planner) addPlannedEnds() {
+	at := d.at()
+	for range 1 + d.below(4) {
+		at = oneOf(d, at, d.at())
+		who := fmt.Sprint("w", 1+d.below(len(d.plan.Slots)))
+		d.add(Event{At: at, Do: doLeave, Who: who, For: oneOf(d, 100*time.Millisecond, 2*time.Second, 8*time.Second)})
+	}
+}
+
+// isUnplanned reports whether an event can cost a loop its stretch.
+func isUnplanned(e Event) bool {
+	isFault := slices.Contains(faults, e.Do) && e.Do != doDrain && e.Do != doDepose
+	return isFault || e.Op == opDie
+}
+
+// hasOnlyPlannedEnds reports whether workers leave, and nothing else may cost a stretch.
+func (p *Plan) hasOnlyPlannedEnds() bool {
+	leaves := func(e Event) bool { return e.Do == doLeave }
+	return p.undisturbed || (slices.ContainsFunc(p.Events, leaves) && !slices.ContainsFunc(p.Events, isUnplanned))
+}
+
+// leave drains the worker like package agent. It starts again some time after its end.
+func (k *worker) leave(back time.Duration) {
+	if !k.up || k.tracker.Draining {
+		return
+	}
+	k.tracker.Draining = true
+	k.announceEnd()
+	k.tracker.ReturnWaiting(time.Time{})
+	k.endWhenDrained(k.w.now+drainTimeout, back)
+}
+
+func (k *worker) announceEnd() { k.addMessage(func(m *api.FromWorker) { m.Draining = true }) }
+
+func (k *worker) endWhenDrained(over, back time.Duration) {
+	isBusy := k.tracker.Count(attempts.Running)+k.tracker.Count(attempts.Reported) > 0 || k.tracker.HasDrafts()
+	switch {
+	case k.w.now >= over:
+		k.w.hasHastyEnd = true
+		k.tracker.DropsDrafts = true
+		k.tracker.ReturnWaiting(time.Time{})
+		k.tracker.ReturnUnfinished(func(*attempts.Attempt) bool { return true })
+		k.after(returnTime, func() { k.die(back) })
+	case isBusy || k.sending:
+		k.after(tickTime, func() { k.endWhenDrained(over, back) })
+	default:
+		k.die(back)
+	}
+}
+
+// retire is the operator of doRetire.
+func (k *worker) retire(back time.Duration) {
+	k.isRetiring = true
+	k.w.send(drainCommand(k.id, true))
+	k.dieWhenDrained(back)
+}
+
+// dieWhenDrained waits like "farm worker drain".
+func (k *worker) dieWhenDrained(back time.Duration) {
+	s := k.w.checker.state
+	if w := s.Worker(k.id); w != nil && w.Drain && w.Assigned()+s.UnstoredDrafts(w) == 0 {
+		k.isRetiring = false
+		k.die(back)
+		return
+	}
+	k.after(tickTime, func() { k.dieWhenDrained(back) })
+}
+
+// expire gives the worker a lifetime.
+func (k *worker) expire(left time.Duration) {
+	w := k.w.checker.state.Worker(k.id)
+	if w == nil || k.w.leader == nil {
+		return
+	}
+	offer := w.Offer
+	offer.Ends = k.w.leader.logTime() + int64(left)
+	k.w.send(&scheduler.WorkerOffers{Worker: k.id, Incarnation: k.incarnation, Offer: offer})
+	k.after(left, func() { k.die(time.Second) })
+}
+
+// shutDown stops all nodes like package replica.
+func (w *world) shutDown(back time.Duration) {
+	stop := func() {
+		for _, n := range w.nodes {
+			if n.up {
+				n.flush()
+				n.crash(false)
+				w.after(back, n.restart)
+			}
+		}
+	}
+	if w.leader == nil {
+		stop()
+		return
+	}
+	n := w.leader
+	w.faultsEnd = max(w.faultsEnd, w.now+storePatience)
+	n.afterStores(nil, w.now+storePatience, func() { w.withoutSprints(n, w.now+handOverTime, stop) })
+}
+
+// isInPlannedEnd reports whether the end of all faults would cut a planned end short.
+func (w *world) isInPlannedEnd() bool {
+	isEnding := func(k *worker) bool {
+		if !k.up {
+			return false
+		}
+		return k.stopped || k.isRetiring || k.tracker.Draining
+	}
+	return slices.ContainsFunc(w.workers, isEnding) || slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.up })
+}
+
+// continuesDraft reports whether a draining or silent worker may get a task.
+func (c *checker) continuesDraft(task string) bool {
+	return c.draftOf(task).Count > 0
+}
+
+// checkNewLoss checks that no planned end has caused the newest loss of a loop. Undisturbed plans
+// have the stricter check of finishedrounds.go.
+func (c *checker) checkNewLoss(x *scheduler.StepInfo) {
+	causes := []string{"takes no more tasks", "has stopped", "leader has changed", "out of turn", "the sprint", "a sprint"}
+	blamesEnd := slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(x.LastLoss, cause) })
+	if blamesEnd && !c.w.hasHastyEnd && c.w.plan.hasOnlyPlannedEnds() && !c.w.plan.undisturbed {
+		c.w.fail("stretch", "all workers have left on purpose and in time, but the loop has lost a stretch: %s", x.LastLoss)
+	}
+}

@@ -1,0 +1,153 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/internal/api"
+	"farm/internal/work/trouble"
+	"farm/scheduler"
+)
+
+// This file compares each loop with an unbroken run.
+
+// expectedLoop has the rounds of an expectedStep.
+type expectedLoop struct {
+	rounds  int
+	stopped bool
+	mayCut  bool              // it was stopped at some time, at a level that gives up rounds
+	round   int               // the newest that has begun
+	seen    int               // round of the newest part; checkLoop lets round follow it
+	left    map[string][]work // of that round by namespace, without empty lists
+	losses  int               // of stretches
+	agreed  bool              // all members vote to stop in that round
+
+	unbroken map[int][][]string // by stored rounds and position: the results of Plan.unbrokenMember
+}
+
+func (l *expectedLoop) isComplete() bool {
+	return len(l.left) == 0 && (l.agreed || l.round == l.rounds)
+}
+
+// hasUnfinishedLoop reports whether a new task in a namespace may have to wait for the end of a round. The
+// later tasks of that round pass it then, and so do those of a step for which the loop pauses.
+func (c *checker) hasUnfinishedLoop(namespace string) bool {
+	return slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool {
+		if x.loop == nil || x.isGivenUp() {
+			return false
+		}
+		isUnfinished := x.isStretched() || !x.loop.isComplete()
+		return isUnfinished && slices.Contains(x.group, namespace)
+	})
+}
+
+// followCut follows a task that may have ended because a stopping loop has given up its round.
+func (c *checker) followCut(k *expectedTask, t *scheduler.TaskRecord) {
+	if k.final != scheduler.Cancelled || k.step == nil || k.step.loop == nil || !k.step.loop.mayCut {
+		return
+	}
+	x, l := k.step, k.step.loop
+	switch got := c.state.StepInfo(x.id, nil); {
+	case !t.IsDropped():
+		k.givenUp = k.givenUp || (got != nil && got.Failures > 0)
+	case x.isStretched():
+	case len(l.left) == 0: // a further part of the dropped round
+		k.givenUp, k.isDropped = true, true
+	default:
+		if whole, _ := unbrokenRound(codeOf(x.id), x.group, c.w.plan.Seed, l.round); !maps.EqualFunc(whole, l.left, slices.Equal) {
+			c.w.fail("round", "loop %s drops round %d, which is half done", x.id, l.round)
+		}
+		k.givenUp, k.isDropped = true, true
+		l.round, l.seen, l.left, l.agreed = l.round-1, l.round-1, nil, false
+	}
+}
+
+// findParts adds the new parts of a loop.
+func (c *checker) findParts(x *expectedStep) {
+	if c.state.StepInfo(x.id, nil).Cells == 0 {
+		return
+	}
+	for position, id := range c.state.StepDetails(x.id, nil).CellIDs {
+		if c.tasks[id] != nil || c.state.Task(id) == nil {
+			continue
+		}
+		round, _, _ := c.state.RoundOf(c.state.Task(id))
+		x.loop.seen = int(round)
+		c.addToStep(x, id, x.group[position], codeOf(x.id).at(c.w.plan.Seed, x.loop.seen, position))
+	}
+}
+
+// checkLoop checks the beginning of a round, and the progress that clients see.
+func (c *checker) checkLoop(x *expectedStep) {
+	l := x.loop
+	if l.seen != l.round {
+		if l.seen != l.round+1 || len(l.left) > 0 || l.stopped || l.isComplete() {
+			c.w.fail("round", "loop %s begins round %d, although it is at %+v", x.id, l.seen, *l)
+		}
+		l.round++
+		l.left, l.agreed = unbrokenRound(codeOf(x.id), x.group, c.w.plan.Seed, l.round)
+		c.w.stats.rounds++
+	}
+	done := l.round - min(len(l.left), 1)
+	unfinished, failures := len(x.unfinished()), len(x.failures())
+	got := c.state.StepInfo(x.id, nil)
+	countsAgree := int(got.Done) == done && got.Cells+got.Messages == unfinished && int(got.Failures) == failures
+	if !countsAgree || l.isComplete() != (got.State == scheduler.Succeeded) {
+		c.w.fail("round", "farm reports %+v, want %+v with %d unfinished and %d failed tasks", *got, *l, unfinished, failures)
+	}
+	if kept := len(x.tasks) - unfinished - failures; kept > len(x.group) {
+		c.w.fail("growth", "loop %s keeps %d succeeded tasks for %d namespaces", x.id, kept, len(x.group))
+	}
+}
+
+// checkLoopOrder checks that a task which has succeeded is the next one of an unbroken run.
+func (c *checker) checkLoopOrder(k *expectedTask) {
+	left := k.step.loop.left
+	i := slices.Index(left[k.namespace], k.work)
+	if i < 0 || (i > 0 && k.namespace != "") {
+		c.w.fail("unbroken", "task %s does %v in %q, but an unbroken run goes on with %v", k.id, k.work, k.namespace, left[k.namespace])
+	}
+	left[k.namespace] = slices.Delete(left[k.namespace], i, i+1)
+	if len(left[k.namespace]) == 0 {
+		delete(left, k.namespace)
+	}
+}
+
+// checkRemains checks at the end of a history that no record is left of earlier rounds.
+func (c *checker) checkRemains() {
+	// A message that an undo has kept has an ID that begins with the ID of its part, and so has a timer, or
+	// a message that a removal has cancelled.
+	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
+		k := c.tasks[id]
+		isReleased := k.work.op == opEffect || (k.step.isStretched() && k.final == scheduler.Cancelled)
+		return !isReleased && (k.step != nil || !k.isFromOutside)
+	})
+	for _, key := range slices.Sorted(maps.Keys(c.records)) {
+		path := strings.ReplaceAll(key, ":", "/") + "/" // in the key of an earlier attempt, a colon ends the ID
+		isInKey := func(id string) bool { return strings.Contains(path, id+"/") }
+		isItsRoute := func(id string) bool { // a failed message watches it, and a sender without a namespace has the name of its task
+			sender := id[:max(strings.LastIndex(id, "/"), 0)]
+			return c.tasks[id].endedBadly() && key == "gl/m "+c.tasks[id].namespace+" /"+sender
+		}
+		isOfKeptMessage := slices.ContainsFunc(kept, isInKey) || slices.ContainsFunc(kept, isItsRoute)
+		if slices.ContainsFunc(c.spent, isInKey) && !isOfKeptMessage {
+			c.w.fail("growth", "the record %q outlasts its task", key)
+		}
+	}
+	if err := c.reloaded().state.CheckRecords(func() error { return nil }); err != nil {
+		c.w.fail("disk", "after all steps: %v", err)
+	}
+}
+
+// checkLoopsSeen checks that the status reports each loop that needs a repair.
+func (o *operator) checkLoopsSeen(problems []*api.Problem) {
+	for _, x := range o.allSteps {
+		namesIt := func(p *api.Problem) bool { return p.Kind == string(trouble.Loop) && p.Subject == x.id }
+		needsRepair := x.loop != nil && !x.isGivenUp() && len(x.failures()) > 0
+		// A loop that catches up has yet to fail.
+		if needsRepair && !o.state.StepInfo(x.id, nil).CatchesUp && !slices.ContainsFunc(problems, namesIt) {
+			o.w.fail("unseen", "loop %s has a failed task, but the status has %v", x.id, problems)
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+)
+
+// A wave lasts a few milliseconds, so events at random times rarely meet a particular one. An event
+// can therefore wait for a moment of the loop in stretches.go. For example, this worker gets SIGTERM
+// one second after any worker has begun a message of round 8, or of a later round, in a sprint:
+//
+//	1s leave who=w1 when=sprinted-message@8
+
+// Moments at which a worker receives a task that runs no code.
+const (
+	atOpening = "opening"
+	atReport  = "report"
+	atStore   = "store"
+)
+
+// waveNames has the moments at which a worker begins a call. Such a name fits each kind of round. With
+// the prefix "sprinted-" it fits only a sprint, and with "drafted-" only a task in a stretch.
+var waveNames = map[string]string{opTurn: "part", opPay: "message", opGreet: "message", opThank: "answer"}
+
+// followAssignment reaches the moment of a task that runs no code.
+func (w *world) followAssignment(place *api.StepPlace) {
+	switch round := int(place.GetRound()); {
+	case place.GetOpensSprint() != 0:
+		w.reach(atOpening, round)
+	case place.GetReportsSprint() != 0:
+		w.reach(atReport, round)
+	case place.GetStores():
+		w.reach(atStore, round)
+	}
+}
+
+// followCall reaches the moments of a call that a worker begins.
+func (w *world) followCall(a *attempts.Attempt, op string) {
+	name, round := waveNames[op], a.Place().Round
+	w.reach(name, round)
+	if a.InSprint {
+		w.reach("sprinted-"+name, round)
+	} else if a.InStretch() {
+		w.reach("drafted-"+name, round)
+	}
+}
+
+// reach schedules the events that wait for a moment.
+func (w *world) reach(moment string, round int) {
+	w.waiting = slices.DeleteFunc(w.waiting, func(e *Event) bool {
+		if !e.waitsFor(moment, round) {
+			return false
+		}
+		w.schedule(e, w.now+e.At)
+		return true
+	})
+}
+
+func (e *Event) waitsFor(moment string, round int) bool {
+	name, from, _ := strings.Cut(e.When, "@")
+	first, _ := strconv.Atoi(from)
+	return name == moment && round >= first
+}
+
+// describeWaiting returns the moments that have not come, for the report of a history that does not end.
+func (w *world) describeWaiting() (list []string) {
+	for _, e := range w.waiting {
+		list = append(list, fmt.Sprintf("%s waits for the moment %s", e.Do, e.When))
+	}
+	return list
+}

@@ -1,0 +1,260 @@
+package sim
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"farm/internal/api"
+	"farm/internal/work/trouble"
+	"farm/scheduler"
+)
+
+// This file has what the operator does about each piece of advice in a status, a refusal or a remark.
+
+// advice is a text of farm, with its subject.
+type advice struct {
+	text    string
+	kind    trouble.Kind      // of a problem
+	subject string            // of a problem, or the step of a refusal
+	task    string            // the example of a problem, or the task of a refusal or remark
+	refused scheduler.Command // of a refusal
+}
+
+// remedy is one way to follow the texts that contain its words.
+type remedy struct {
+	words  string
+	follow func(*operator, advice)
+}
+
+// remedies returns all that the operator knows. Most problems only show facts, and the operator decides.
+// The remedies are first for problems, then for refusals, then for remarks.
+func remedies() []remedy {
+	return []remedy{
+		{"farm task list --state failed", (*operator).retryWithoutCautions},
+		{"farm task list --state unheard", (*operator).retryWithoutCautions},
+		{"farm task list --state failed", (*operator).removeUnconfirmed},
+		{"farm task list --state unconfirmed", (*operator).removeUnconfirmed},
+		{"farm task list --state cancelled --source reply", (*operator).retry},
+		{"farm task list --state cancelled --source reply", (*operator).remove},
+		{"farm queue resume", (*operator).resumeQueue},
+		{"farm worker list", (*operator).endDrains},
+		{"farm worker list", (*operator).cancelStuck},
+		{"See: farm task show", (*operator).endWait},
+		{"See: farm job show", (*operator).cancelIdleJob},
+		{"farm worker drain", (*operator).drainWorker},
+		{"farm worker stop", (*operator).stopWorker},
+		{"See: farm queue list", (*operator).shrinkBacklog},
+		{"See: farm queue list", (*operator).addMemory},
+
+		{"give the nodes more memory", (*operator).addMemory},
+		{`use "farm task remove`, (*operator).remove},
+		{`or "farm task remove"`, (*operator).remove},
+		{`use "farm task retry"`, (*operator).retry},
+		{`only "farm task retry`, (*operator).retryOwnMessage},
+		{"must come first", (*operator).wait},
+		{"retry or remove that task first", (*operator).repairRequest},
+		{"let that reply run, or cancel and remove it", (*operator).giveUpReply},
+		{"wait for their end, or cancel them", (*operator).cancelDependents},
+		{"wait for its end, and retry it then", (*operator).retryJob},
+		{`"farm job retry`, (*operator).retryJob},
+		{"--force", (*operator).force},
+		{"retry the task, or end the loop", (*operator).retry},
+		{`end the loop with "farm task remove`, (*operator).removeLoop},
+		{`stop it with "farm task cancel`, (*operator).stopLoop},
+		{`first stop the loop with "farm task cancel`, (*operator).stopLoop},
+		{"wait for it, or cancel it", (*operator).cancelInStep},
+		{"it has unfinished tasks: wait for them", (*operator).wait},
+		{`"farm ns remove --cancel`, (*operator).cancelNamed},
+
+		{`unless "farm task cancel" ends it`, (*operator).cancelNamed},
+	}
+}
+
+// changesWork matches the verbs of advice for which the operator must have a remedy.
+var changesWork = regexp.MustCompile(`\b(retry|cancel|remove|resume)\b`)
+
+// follow applies one of the remedies that a text offers.
+func (o *operator) follow(a advice) {
+	offered := slices.DeleteFunc(remedies(), func(r remedy) bool { return !strings.Contains(a.text, r.words) })
+	if len(offered) == 0 {
+		if changesWork.MatchString(a.text) {
+			o.w.fail("advice", "the operator has no remedy for %q", a.text)
+		}
+		return
+	}
+	r := offered[o.rnd.IntN(len(offered))]
+	o.w.record("the operator follows: %s", r.words)
+	o.w.stats.advised++
+	r.follow(o, a)
+}
+
+// readRefusal follows the advice after the colon of a refusal.
+func (o *operator) readRefusal(cmd scheduler.Command, detail string) {
+	a := advice{refused: cmd}
+	_, a.text, _ = strings.Cut(detail, ": ")
+	switch x := cmd.(type) {
+	case *scheduler.Retry:
+		a.task = x.ID
+	case *scheduler.Cancel:
+		a.task = x.ID
+	case *scheduler.PurgeTask:
+		a.task = x.ID
+	case *scheduler.RemoveTask:
+		a.task = x.ID
+	case *scheduler.ChangeStep:
+		a.subject = x.ID
+	case *scheduler.Replace:
+		a.task = x.Task
+	}
+	if isRemoved := a.task != "" && o.tasks[a.task] == nil; !isRemoved {
+		o.follow(a)
+	}
+}
+
+// argumentOf returns the end of a quoted command in the text.
+func (a advice) argumentOf(command string) string {
+	_, rest, _ := strings.Cut(a.text, command+" ")
+	argument, _, _ := strings.Cut(rest, `"`)
+	return argument
+}
+
+func (o *operator) removeUnconfirmed(advice) {
+	for _, k := range o.inState("unconfirmed") {
+		o.remove(advice{task: k.id})
+	}
+}
+
+// remove leaves the tasks of clients to checkRemovedFailures, because a repeated call would create them again.
+func (o *operator) remove(a advice) {
+	if k := o.findCall(a.task); k != nil && k.call.sender != "" {
+		o.send(&scheduler.PurgeTask{ID: a.task})
+	}
+}
+
+func (o *operator) retry(a advice) { o.send(&scheduler.Retry{ID: a.task, Request: o.nextCallName()}) }
+
+// cancel spares the tasks of effects, because checkEffects expects each of them.
+func (o *operator) cancel(a advice) {
+	if k := o.tasks[a.task]; k == nil || k.work.op != opEffect {
+		o.send(&scheduler.Cancel{ID: a.task})
+	}
+}
+
+// retryOwnMessage leaves the final answers to clients as they are.
+func (o *operator) retryOwnMessage(a advice) {
+	if k := o.findCall(a.task); k != nil && k.call.orphaned {
+		o.retry(a)
+	}
+}
+
+// endWait resumes a failed loop, or cancels a task that waits for a condition.
+func (o *operator) endWait(a advice) {
+	if a.kind == trouble.Loop {
+		o.resumeLoop(a)
+	} else {
+		o.cancel(a)
+	}
+}
+
+func (o *operator) cancelIdleJob(a advice) {
+	if a.kind == trouble.Job {
+		o.send(&scheduler.CancelJob{ID: a.subject})
+	}
+}
+
+func (o *operator) resumeQueue(a advice) {
+	o.send(&scheduler.SetQueue{Name: a.argumentOf("farm queue resume"), Paused: new(false)})
+}
+
+func (o *operator) drainWorker(a advice) {
+	o.send(drainCommand(a.argumentOf("farm worker drain"), true))
+}
+
+func (o *operator) stopWorker(a advice) {
+	o.send(&scheduler.OrderWorker{Worker: a.argumentOf("farm worker stop"), Order: scheduler.OrderStop})
+}
+
+func (o *operator) endDrains(advice) {
+	for _, w := range o.state.Workers() {
+		if w.Drain {
+			o.send(drainCommand(w.ID, false))
+		}
+	}
+}
+
+func (o *operator) cancelStuck(a advice) {
+	queue, reason, _ := strings.Cut(a.subject, ": ")
+	for _, k := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: queue}, Waiting: reason}) {
+		isNeededByObject := k.isObjectsTimer() || (k.call != nil && k.call.isTied())
+		if !isNeededByObject {
+			o.cancel(advice{task: k.id})
+		}
+	}
+}
+
+func (o *operator) repairRequest(a advice) {
+	request := advice{task: o.tasks[a.task].call.request.id}
+	if o.rnd.IntN(2) == 0 {
+		o.retry(request)
+	} else {
+		o.remove(request)
+	}
+}
+
+func (o *operator) giveUpReply(a advice) {
+	reply := advice{task: o.tasks[a.task].call.reply.id}
+	o.cancel(reply)
+	o.w.after(settling, func() { o.remove(reply) })
+}
+
+func (o *operator) cancelDependents(a advice) {
+	for _, k := range o.calls {
+		if _, depends := k.after[a.task]; depends {
+			o.cancel(advice{task: k.id})
+		}
+	}
+}
+
+// retryJob retries a job that its failures have stopped, once it has ended. A job that somebody has
+// cancelled on purpose stays as it is.
+func (o *operator) retryJob(a advice) {
+	job := o.tasks[a.task].job
+	j := o.jobs[job]
+	if j.cancelled {
+		return
+	}
+	if !j.ended {
+		o.w.after(settling, func() { o.retryJob(a) })
+		return
+	}
+	for _, id := range j.tasks {
+		if k := o.tasks[id]; k.endedBadly() {
+			e := Event{ID: job, N: int64(j.round + 1), Arg: id}
+			o.send(e.retryCommand(k.final))
+		}
+	}
+}
+
+// force repeats a refused change of a deployment with --force.
+func (o *operator) force(a advice) {
+	switch x := a.refused.(type) {
+	case *scheduler.RemoveDeployment:
+		o.send(&scheduler.RemoveDeployment{Pattern: x.Pattern, Force: true})
+	case *scheduler.Deploy:
+		versions := []scheduler.Deployment{x.Deployment}
+		for i := range x.Others {
+			versions = append(versions, x.Others[i].Deployment)
+		}
+		o.send(o.w.deployCommands(versions, true)[0])
+	}
+}
+
+// cancelNamed cancels the timers that a remark names.
+func (o *operator) cancelNamed(a advice) {
+	for word := range strings.FieldsSeq(a.text) {
+		if id := strings.TrimRight(word, ",;"); o.tasks[id] != nil && o.tasks[id].due > 0 {
+			o.cancel(advice{task: id})
+		}
+	}
+}

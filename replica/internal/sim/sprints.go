@@ -1,0 +1,140 @@
+package sim
+
+import (
+	"sync"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+	"farm/internal/work/wave"
+	"farm/scheduler"
+)
+
+// This file lets the loop of stretches.go sprint. The streams carry the batches and answers, and any of
+// them can be followed at once by a fault. The checks of that loop need not know about sprints.
+
+const (
+	// piecesPerFault is the number of batches and answers of which one is followed by a fault.
+	piecesPerFault = 20
+	// longCallTime is more than the leader waits for a wave.
+	longCallTime = 6 * time.Second
+	// handOverTime is the longest time for which a leader waits for its sprints, as in package dispatch.
+	handOverTime = 3 * time.Second
+)
+
+// preventSprints gives the queue of the loop a limit in a third of the plans, so that their stretches
+// stay in the log. No plan reaches that limit.
+func (d *planner) preventSprints() {
+	if d.plan.Seed%3 == 1 {
+		d.add(Event{Do: doQueue, ID: scheduler.DefaultQueue, Op: opLimit, N: 1000})
+	}
+}
+
+// Answer implements attempts.Outbox.
+func (k *worker) Answer(encoded wave.Encoding) {
+	for data, rest := range wave.Pieces(encoded) {
+		k.addMessage(func(m *api.FromWorker) { m.Pieces = append(m.Pieces, &api.WavePiece{Data: data, Rest: rest}) })
+	}
+}
+
+// receivePieces passes the answers in a message to the roster.
+func (n *node) receivePieces(l *link, pieces []*api.WavePiece) {
+	if len(pieces) == 0 {
+		return
+	}
+	commands, err := n.roster.ReceivePieces(l.session, pieces, n.w.mono(), &sync.Mutex{})
+	if err != nil {
+		n.w.fail("panic", "%s refuses an answer of %s: %v", n.id, l.worker.id, err)
+	}
+	for _, c := range commands {
+		n.proposeReviewed(c)
+	}
+	n.sendInstructions()
+	l.mayBreakWave()
+}
+
+// mayBreakWave follows a batch or an answer. It sometimes breaks the stream, or ends the leadership. The
+// random delay decides whether the message arrives before that.
+func (l *link) mayBreakWave() {
+	w, random := l.node.w, l.worker.rnd
+	if w.plan.Calm || w.plan.undisturbed || w.healthy || random.IntN(piecesPerFault) > 0 {
+		return
+	}
+	faults := []Event{{Do: doDepose}}
+	if !w.plan.hasOnlyPlannedEnds() {
+		cut := Event{Do: doCut, Who: l.worker.id}
+		faults = append(faults, cut, cut, Event{Do: doCrash, Who: l.node.id, For: 200 * time.Millisecond})
+	}
+	e := &faults[random.IntN(len(faults))]
+	w.after(w.randomDuration(random, time.Microsecond, 5*time.Millisecond), func() {
+		if !w.healthy {
+			w.stats.broken++
+			w.inject(e)
+		}
+	})
+}
+
+// withoutSprints calls a function that ends a leadership. It first lets the sprints return to the log, as a
+// leader does that drains.
+func (w *world) withoutSprints(n *node, deadline time.Duration, end func()) {
+	if w.leader != n {
+		return
+	}
+	n.roster.HoldSprints(true)
+	switch {
+	case !n.roster.RunsSprints():
+	case w.now < deadline:
+		n.after(5*time.Millisecond, func() { w.withoutSprints(n, deadline, end) })
+		return
+	default:
+		w.hasHastyEnd = true
+	}
+	end()
+}
+
+// workOf returns the work of an attempt. A call of a sprint has no encoded one.
+func workOf(a *attempts.Attempt) work {
+	if a.InSprint {
+		return readWork(mustMarshal(a.Work))
+	}
+	return readWork(a.Assign.Work)
+}
+
+// isLongCall reports whether an attempt outlasts the leader's patience with a wave.
+func (x *execution) isLongCall() bool {
+	return x.InSprint && !x.worker.w.plan.undisturbed && hashOf("long "+x.Task)%300 == 0
+}
+
+// stopsCallOf reports whether the worker is stopping the call for which a reporting task stands.
+func (k *worker) stopsCallOf(a *attempts.Attempt) bool {
+	for call := range k.stopping { // the order does not matter
+		if call.InSprint && call.Namespace == a.Namespace {
+			return true
+		}
+	}
+	return false
+}
+
+// followSprint counts the sprints that have returned to the log.
+func (c *checker) followSprint(x *scheduler.AdvanceSprint, r scheduler.Result) {
+	if r.Code != scheduler.OK || x.End == nil {
+		return
+	}
+	c.w.stats.sprints++
+	if len(x.End.Unheard) > 0 {
+		c.w.stats.unheard++
+	}
+}
+
+// sprintersOn returns the number of a worker's namespaces that are in a running sprint.
+func (c *checker) sprintersOn(w *scheduler.Worker) (count int) {
+	for _, v := range c.state.Sprints(0) {
+		for _, name := range v.Group {
+			n := c.state.Namespace(name)
+			if !v.Ended && n != nil && n.Worker == w.ID && n.Incarnation == w.Incarnation {
+				count++
+			}
+		}
+	}
+	return count
+}

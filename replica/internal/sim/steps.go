@@ -1,0 +1,266 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/api"
+	"farm/scheduler"
+)
+
+// This file has the plans with steps and loops, and their clients. stepwork.go has the program that
+// they run, and stepcheck.go, loopcheck.go and undocheck.go have the model.
+
+// Verbs of events in plans with steps.
+const (
+	doStep   = "step"   // open step ID with N rounds, in one namespace for each letter of NS; Op can be opResume, and Who byOwner
+	doPart   = "part"   // submit the part of plain step ID for position N
+	doChange = "change" // apply Op to step ID
+	doMeddle = "meddle" // apply opCancel, opRetry or opRemove to task N of those in step ID that suit it
+)
+
+// Operations on steps, besides opResume and opRemove.
+const (
+	opSeal = "seal"
+	opStop = "stop"
+	opCut  = "cut"
+	opUndo = "undo"
+)
+
+var stepChanges = map[string]scheduler.StepChange{
+	opSeal: scheduler.SealStep, opStop: scheduler.StopStep, opCut: scheduler.CutRound,
+	opUndo: scheduler.UndoStep, opRemove: scheduler.RemoveStep,
+}
+
+// drawSteps is like Draw for a farm that runs steps and loops.
+func drawSteps(seed uint64) *Plan {
+	d := &planner{rnd: rand.New(rand.NewPCG(seed, 99)), plan: &Plan{Seed: seed, steps: true}}
+	d.plan.Nodes = oneOf(d, 1, 3, 3)
+	for range 1 + d.below(3) {
+		d.plan.Slots = append(d.plan.Slots, 1+d.below(3))
+	}
+	d.plan.Task = oneOf(d, time.Millisecond, 20*time.Millisecond, 100*time.Millisecond)
+	d.addRaise()
+	for _, name := range letters("abcdefg") {
+		d.add(Event{Do: doSubmit, ID: "set-" + name, NS: name, Op: opPatch, Arg: "start"})
+	}
+	d.addPlainSteps()
+	for _, id := range []string{"heat", "heat-1"}[:1+d.below(2)] {
+		d.addLoop(id)
+	}
+	for i := range d.below(4) {
+		op := oneOf(d, opAppend, opSlow, opLook, opPatch, opDrop)
+		d.add(Event{At: d.at(), Do: doSubmit, ID: fmt.Sprint("other", i), NS: oneOf(d, "a", "e"), Op: op, Arg: "p"})
+	}
+	for range d.below(12) {
+		d.addFault(oneOf(d, slices.Concat(faults, []string{doCrash, doFlush, doSnapshot})...))
+	}
+	for range d.below(2) * 5 {
+		d.add(Event{At: d.at(), Do: doOperate, Op: opAdvice})
+	}
+	d.addMemory()
+	d.addLoopInFullFarm()
+	if seed%2 == 0 {
+		d.plan.unflagged, d.plan.effects = d.below(2) == 0, d.below(2) == 0
+		d.addStretchedLoop()
+		d.addCrashesAroundEffects()
+		d.preventSprints()
+		d.addPlannedEnds()
+	}
+	if seed%4 == 2 {
+		d.plan.Events = slices.DeleteFunc(d.plan.Events, isUnplanned)
+	}
+	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	return d.plan
+}
+
+// addPlainSteps adds steps whose IDs extend one another, and undoes the last ones.
+func (d *planner) addPlainSteps() {
+	ids := []string{"s", "s-1", "s-1-0", "s-2"}
+	d.rnd.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	at := settling
+	for _, id := range ids {
+		at += d.at() / 6
+		open := Event{At: at, Do: doStep, ID: id, NS: oneOf(d, "b", "ab", "abc", "dcba")}
+		for range 1 + d.below(2) {
+			d.addPlainClient(open)
+			open.At += d.at() / 4
+			open.Op = oneOf(d, "", opResume)
+		}
+		for range d.below(4) {
+			d.add(Event{At: at + d.at()/8, Do: doMeddle, ID: id, Op: oneOf(d, opCancel, opRetry), N: int64(d.below(100))})
+		}
+	}
+	for _, id := range slices.Backward(ids[d.below(len(ids)):]) {
+		at += d.at() / 5
+		d.add(Event{At: at, Do: doChange, ID: oneOf(d, id, id, id, ids[1]), Op: opUndo})
+	}
+}
+
+// addPlainClient adds a client that submits its parts slowly, and sometimes gives up.
+func (d *planner) addPlainClient(open Event) {
+	d.add(open)
+	at := open.At
+	for position := range len(open.NS) - d.below(5)/4 {
+		at += 20*time.Millisecond + d.at()/50
+		d.add(Event{At: at, Do: doPart, ID: open.ID, N: int64(position)})
+	}
+	if d.below(2) == 0 {
+		d.add(Event{At: at + settling, Do: doChange, ID: open.ID, Op: opSeal})
+	}
+}
+
+// addLoop adds a loop, and a user who interrupts, repairs and extends it.
+func (d *planner) addLoop(id string) {
+	open := Event{At: d.at() / 3, Do: doStep, ID: id, NS: oneOf(d, "e", "ef", "gfe", "efgh", "ade"), N: int64(2 + d.below(6))}
+	for range 1 + d.below(6) {
+		d.add(open)
+		for range d.below(4) {
+			e := Event{At: open.At + d.at()/oneOf[time.Duration](d, 6, 30, 200), ID: id, N: int64(d.below(100))}
+			e.Do, e.Op = doMeddle, oneOf(d, opCancel, opCancel, opRetry, opRetry, opRemove)
+			if d.below(3) == 0 {
+				e.Do, e.Op = doChange, oneOf(d, opStop, opStop, opCut, opUndo, opRemove)
+			}
+			d.add(e)
+		}
+		open.At += d.at() / 5
+		open.Op = oneOf(d, "", opResume)
+		open.N += int64(d.below(2))
+	}
+}
+
+// addLoopInFullFarm lets an undisturbed loop run while the memory shrinks, often far below the
+// account.
+func (d *planner) addLoopInFullFarm() {
+	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doShrink })
+	if i < 0 {
+		return
+	}
+	shrink := &d.plan.Events[i]
+	shrink.N = oneOf(d, shrink.N, 400)
+	d.add(Event{At: shrink.At - settling - tickTime, Do: doStep, ID: "full", NS: "ijk", N: 5})
+}
+
+// injectForSteps is inject for the verbs of this file.
+func (w *world) injectForSteps(e *Event) {
+	x := w.checker.steps[e.ID]
+	switch {
+	case e.Do == doStep && e.Who == byOwner:
+		w.send(scheduler.WithToken(ownerID(), w.openCommand(e.ID, letters(e.NS), int(e.N), false)))
+	case e.Do == doStep:
+		w.send(w.openCommand(e.ID, letters(e.NS), int(e.N), e.Op == opResume))
+	case e.Do == doChange:
+		w.send(&scheduler.ChangeStep{ID: e.ID, Change: stepChanges[e.Op]})
+	case x == nil:
+	case e.Do == doMeddle:
+		w.meddle(x, e)
+	case x.loop == nil && uint64(e.N) < uint64(len(x.group)):
+		part := partCommand(x.id)
+		part.ID = w.checker.state.StepDetails(x.id, nil).CellIDs[e.N]
+		part.Namespace, part.Step = x.group[e.N], x.id
+		w.send(part)
+	}
+}
+
+// send sends a command as a new call.
+func (w *world) send(c scheduler.Command) {
+	w.sent++
+	w.callFarm(fmt.Sprint("request ", w.sent), func() scheduler.Command { return c })
+}
+
+func partCommand(step string) *scheduler.Submit {
+	return &scheduler.Submit{Kind: scheduler.Run, Body: codeOf(step).body(), Retries: 1}
+}
+
+func (w *world) openCommand(id string, group []string, rounds int, resume bool) *scheduler.OpenStep {
+	c := &scheduler.OpenStep{ID: id, Group: group, Rounds: uint64(rounds), Resume: resume}
+	c.Watched = rounds == 0 && len(group)%2 == 1
+	if rounds > 0 || resume {
+		c.Task = partCommand(id)
+	}
+	if id != stretchedID && rounds > 0 { // any stated limit keeps the rounds ordinary, and this is the usual one
+		c.Task.Options = &scheduler.TaskOptions{FailAfterLosses: scheduler.MaxLosses + 1}
+	}
+	if id == stretchedID && rounds > 0 {
+		c.Task.Body, c.StoreEvery = mustMarshal(&api.Work{Source: string(work{op: opTurn}.body())}), int64(w.plan.storeEvery())
+		if w.plan.effects {
+			part := methodPart()
+			c.Task.Body, c.Task.Options = part.Body, part.Options
+		}
+	}
+	return c
+}
+
+func (w *world) meddle(x *expectedStep, e *Event) {
+	list := x.failures()
+	if e.Op == opCancel {
+		list = slices.DeleteFunc(x.unfinished(), func(k *expectedTask) bool { return k.work.op == opEffect })
+	}
+	if len(list) == 0 {
+		return
+	}
+	switch id := list[uint64(e.N)%uint64(len(list))].id; {
+	case e.Op == opCancel:
+		w.send(&scheduler.Cancel{ID: id})
+	case e.Op == opRetry:
+		w.send(&scheduler.Retry{ID: id, Request: fmt.Sprint(e.At)})
+	case x.loop != nil:
+		w.send(&scheduler.RemoveTask{ID: id})
+	}
+}
+
+// repeatLoop sends the command of a loop again.
+func (w *world) repeatLoop(x *expectedStep, resume bool) {
+	w.send(w.openCommand(x.id, x.group, x.loop.rounds, resume))
+}
+
+// completeSteps is the part of cleanUp for steps. A loop that has only lacked memory gets no help.
+func (c *checker) completeSteps() {
+	for _, x := range c.allSteps {
+		switch {
+		case x.isGivenUp():
+		case x.loop == nil:
+			lacksPart := slices.Contains(x.parts, nil) || x.resumed // a resumption expects the failed parts again
+			if len(x.unfinished()) > 0 && lacksPart {
+				c.w.send(&scheduler.ChangeStep{ID: x.id, Change: scheduler.SealStep})
+			}
+		case c.w.plan.undisturbed && c.state.StepInfo(x.id, nil).State == scheduler.Running: // see checkFailedLoop
+		case len(x.failures()) > 0, x.isStretched() && c.hasLostOwner():
+			c.w.repeatLoop(x, true)
+		case x.loop.stopped && !x.loop.isComplete():
+			c.w.repeatLoop(x, false)
+		}
+	}
+}
+
+// hasLostOwner reports whether the loop of stretches.go has failed because its token was removed.
+func (c *checker) hasLostOwner() bool {
+	x := c.state.StepInfo(stretchedID, nil)
+	return x.State == scheduler.Failed && strings.Contains(x.Refusal, ownerID())
+}
+
+// ---- the operator ----
+
+func (o *operator) resumeLoop(a advice) { o.w.repeatLoop(o.steps[a.subject], true) }
+
+func (o *operator) stopLoop(a advice) {
+	o.send(&scheduler.ChangeStep{ID: a.argumentOf("farm task cancel"), Change: scheduler.StopStep})
+}
+
+func (o *operator) removeLoop(a advice) {
+	o.send(&scheduler.ChangeStep{ID: a.argumentOf("farm task remove"), Change: scheduler.RemoveStep})
+}
+
+// cancelInStep cancels the unfinished tasks of a step that cannot be undone yet.
+func (o *operator) cancelInStep(a advice) {
+	for _, k := range o.steps[a.subject].unfinished() {
+		o.cancel(advice{task: k.id})
+	}
+}
+
+// wait follows the advice to wait for the work of others.
+func (*operator) wait(advice) {}

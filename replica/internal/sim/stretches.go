@@ -1,0 +1,330 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/api"
+	"farm/scheduler"
+)
+
+// This file has a loop that stores its variables only now and then, with its program and its checks.
+//
+// Deterministic code would hide a mixture of two attempts. So each part pays a random amount to another
+// member, and the total must stay 0. The tasks of such a loop can be repeated and can vanish, so the
+// checker has no model of them. It compares the namespaces with the content that an unbroken loop has.
+
+const (
+	stretchedID    = "plate" // no other step shares its namespaces
+	stretchedGroup = "pqrs"
+	newsReceiver   = "z" // gets a message from the first member in each round that newsEvery divides
+	newsEvery      = 9
+	thankEvery     = 2
+	detourEvery    = 6 // in these rounds a message has an option, so a sprint ends and the next one opens on its drafts
+)
+
+// Operations of that loop.
+const (
+	opTurn  = "turn"  // the part
+	opPay   = "pay"   // adds n to the money
+	opGreet = "greet" // goes from position n to one member, which changes with the rounds
+	opThank = "thank" // is the answer to opGreet, in each round that thankEvery divides
+	opNews  = "news"  // is the message to newsReceiver
+)
+
+// Keys of its variables.
+const (
+	roundsKey = "rounds"
+	totalKey  = "total"
+)
+
+func (k work) isOfStretchedLoop() bool {
+	return slices.Contains([]string{opTurn, opPay, opGreet, opThank, opNews, opEstate}, k.op)
+}
+
+// addStretchedLoop adds the loop, and a user who interrupts it and works in its namespaces.
+func (d *planner) addStretchedLoop() {
+	open := Event{At: d.at() / 8, Do: doStep, ID: stretchedID, NS: stretchedGroup[d.below(3):], N: int64(10 + d.below(30))}
+	for i := range 1 + d.below(4) {
+		d.add(open)
+		open.At += d.at() / 5
+		open.Op = oneOf(d, "", opResume)
+		switch at := open.At - d.at()/10; d.below(4) {
+		case 0:
+			d.add(Event{At: max(at, 0), Do: doChange, ID: stretchedID, Op: oneOf(d, opStop, opCut)})
+		case 1:
+			d.add(Event{At: max(at, 0), Do: doMeddle, ID: stretchedID, Op: oneOf(d, opCancel, opRetry), N: int64(d.below(100))})
+		default:
+			d.add(Event{At: max(at, 0), Do: doSubmit, ID: fmt.Sprint("visit", i), NS: "s", Op: opAppend})
+		}
+	}
+}
+
+// storeEvery returns the interval of the loop. It is a few rounds, or most of them. Among planned
+// ends, it is longer than the loop, so that workers join old stretches.
+func (p *Plan) storeEvery() time.Duration {
+	if p.unflagged {
+		return 0
+	}
+	if p.hasOnlyPlannedEnds() {
+		return time.Hour
+	}
+	return p.Task * time.Duration(10+p.Seed%3*100)
+}
+
+// draftLimits returns the memory of each worker. In a quarter of the plans, the variables of the loop
+// outgrow it: each round adds about 25 bytes to each member.
+func (p *Plan) draftLimits() attempts.DraftLimits {
+	if p.Seed%4 != 3 || p.hasOnlyPlannedEnds() {
+		return attempts.DraftLimits{}
+	}
+	return attempts.DraftLimits{Offered: 800 * int64(1+p.Seed/4%4), Own: 600, OwnSetting: "its --own-memory"}
+}
+
+// runInStretchedLoop completes the report of a task.
+func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
+	luck, r := hashOf(fmt.Sprint(x.Task, x.Number)), report.Complete
+	switch {
+	case x.Place().Round == 0: // as in runInStep
+		r.Ending = api.Ending_STOPPED
+		return
+	case x.failAsPlanned(r):
+		return
+	case k.w.plan.undisturbed:
+	case luck%300 == 0:
+		r.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[luck/300%2]
+		return
+	case luck%60 == 1 && !k.w.plan.hasOnlyPlannedEnds(): // the worker runs out of memory, and drops its drafts
+		k.after(k.w.plan.Task/4, func() {
+			if luck%120 == 1 && k.link != nil { // the leader does not hear which namespaces have left
+				k.link.cut()
+			}
+			k.tracker.Limits.Own = 1
+			k.tracker.Evict(0)
+			k.tracker.Limits = k.w.plan.draftLimits()
+		})
+	}
+	k.w.countFinishedRounds(x)
+	x.runCall(report, int(luck>>8%100))
+}
+
+// runCall completes the report of a call that succeeds. A part pays the given amount.
+func (x *execution) runCall(report *attempts.Report, amount int) {
+	place, r, items := x.Place(), report.Complete, x.cachedItems()
+	total, _ := strconv.Atoi(items[totalKey])
+	size := len(place.Group)
+	switch x.work.op {
+	case opTurn:
+		total -= amount
+		payment := x.sendInLoop(r, place.Group[(place.Position+place.Round)%size], work{op: opPay, n: amount})
+		x.sendInLoop(r, place.Group[place.Round%size], work{op: opGreet, n: place.Position})
+		if place.Position == 0 && place.Round%detourEvery == 0 {
+			payment.Timeout = int64(time.Hour)
+		}
+		if place.Position == 0 && place.Round%newsEvery == 0 {
+			x.sendInLoop(r, newsReceiver, work{op: opNews})
+		}
+	case opPay, opEstate:
+		total += x.work.n
+	case opGreet:
+		if place.Round%thankEvery == 0 && x.work.n != place.Position { // so a worker can have no call in that wave
+			x.sendInLoop(r, place.Group[x.work.n], work{op: opThank})
+		}
+	}
+	if x.deed() == x.worker.w.plan.removingDeed(place.Round, place.Position, size) {
+		x.sendInLoop(r, place.Group[1], work{op: opEstate, n: total})
+		r.Removes = true
+		if place.Round == selfCancelRound && x.InStretch() {
+			x.worker.w.finishedRounds.mayRepeat = true
+		}
+		return
+	}
+	changes := &scheduler.Delta{Put: []scheduler.Item{{Key: totalKey, Value: fmt.Append(nil, total)}}}
+	if x.work.op != opEstate {
+		changes.Put = append(changes.Put, scheduler.Item{Key: roundsKey, Value: []byte(items[roundsKey] + x.deed() + " ")})
+	}
+	if sent := x.addEffect(r); sent != "" {
+		changes.Put = append(changes.Put, scheduler.Item{Key: sentKey, Value: []byte(items[sentKey] + sent)})
+	}
+	changes.Sort()
+	addChanges(report, changes)
+}
+
+// deed returns the word that a call adds to the variable roundsKey.
+func (x *execution) deed() string {
+	deed := fmt.Sprint(x.work.op, x.Place().Round)
+	if x.work.op == opGreet {
+		deed += fmt.Sprint("by", x.work.n)
+	}
+	return deed
+}
+
+// deedsIn returns the calls of a member in one round, with a removalMark after a call that removes it.
+func (p *Plan) deedsIn(round, position, size int) (deeds []string) {
+	remover, isRemoved := p.removingDeed(round, position, size), false
+	add := func(op, suffix string) {
+		deed := op + strconv.Itoa(round) + suffix
+		if deed == remover {
+			deeds, isRemoved = append(deeds, deed+" "+removalMark), true
+			return
+		}
+		deeds = append(deeds, deed+" ")
+	}
+	add(opTurn, "")
+	for sender := range size {
+		if (sender+round)%size == position {
+			add(opPay, "")
+		}
+		isCancelled := isRemoved && sender == position
+		if round%size == position && !isCancelled {
+			add(opGreet, "by"+strconv.Itoa(sender))
+		}
+	}
+	if round%thankEvery == 0 && round%size != position {
+		add(opThank, "")
+	}
+	return deeds
+}
+
+// unbrokenMember returns the variable roundsKey of a member after some rounds, and then its value after
+// each call of the next round.
+func (p *Plan) unbrokenMember(rounds, position, size int) []string {
+	var deeds strings.Builder
+	for round := 1; round <= rounds; round++ {
+		deeds.WriteString(strings.Join(p.deedsIn(round, position, size), ""))
+	}
+	values := []string{afterRemovals(deeds.String())}
+	for _, deed := range p.deedsIn(rounds+1, position, size) {
+		values = append(values, afterRemovals(values[len(values)-1]+deed))
+	}
+	return values
+}
+
+// unbrokenNews returns the variable roundsKey of newsReceiver after some rounds.
+func unbrokenNews(rounds int) (deeds string) {
+	for round := newsEvery; round <= rounds; round += newsEvery {
+		deeds += fmt.Sprintf("%s%d ", opNews, round)
+	}
+	return deeds
+}
+
+func (x *expectedStep) isStretched() bool { return x != nil && x.id == stretchedID }
+
+// findStretchedTasks adds the tasks that the loop has created in a command. Some may have ended already.
+func (c *checker) findStretchedTasks(effects []scheduler.Effect) {
+	x := c.steps[stretchedID]
+	if x == nil {
+		return
+	}
+	var list []*scheduler.TaskRecord
+	for _, e := range effects {
+		if e.Task != nil {
+			list = append(list, e.Task)
+		}
+	}
+	for _, t := range append(list, c.state.Live("", "", 1<<30)...) {
+		isOwn := strings.HasPrefix(t.ID, stretchedID+"/") || strings.HasPrefix(t.ID, chosenPrefix)
+		if c.tasks[t.ID] == nil && isOwn {
+			c.addToStep(x, t.ID, t.Namespace, readWork(t.ReadBody()))
+		}
+	}
+}
+
+// hasOpenStretch reports whether a task of the loop must run on a draft, or the loop sprints.
+func (c *checker) hasOpenStretch(x *expectedStep) bool {
+	needsDraft := func(k *expectedTask) bool { return c.draftOf(k.id).Stretch != 0 }
+	return len(c.state.Sprints(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsDraft)
+}
+
+// checkStretchedLoop checks that the committed state is one that an unbroken loop could have.
+func (c *checker) checkStretchedLoop(x *expectedStep) {
+	for _, name := range append(slices.Clone(x.group), newsReceiver, effectReceiver) {
+		c.adoptNamespace(name)
+	}
+	got := c.state.StepInfo(x.id, nil)
+	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).isStretched) == slices.Index(c.allSteps, x)
+	if got == nil || x.isGivenUp() {
+		return
+	}
+	if int(got.Done) < x.loop.round {
+		c.w.fail("stretch", "the stored rounds fall from %d to %d", x.loop.round, got.Done)
+	}
+	if int(got.Done) > x.loop.round+1 {
+		c.w.stats.stores++
+	}
+	if strings.Contains(got.StoresBecause, "lacks memory") && int(got.Done) > x.loop.round {
+		c.w.stats.tight++
+	}
+	if int(got.Losses) > x.loop.losses {
+		c.checkNewLoss(got)
+	}
+	c.w.stats.dropped += int(got.Losses) - x.loop.losses
+	x.loop.round, x.loop.losses = int(got.Done), int(got.Losses)
+	isCommitting := got.Storing && got.Cells == 0
+	if isFirstRun && !isCommitting {
+		c.compareWithUnbroken(x, got.Done, got.RunningRound == got.Done || c.hasOpenStretch(x))
+	}
+	if c.w.plan.undisturbed {
+		c.checkFailedLoop(x, got)
+	}
+}
+
+// compareWithUnbroken checks the namespaces of the loop. They show a round exactly, or a part of the next.
+func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool) {
+	compare := func(name string, values []string) {
+		if isExact {
+			values = values[:1]
+		}
+		if got := c.namespace(name).items[roundsKey]; !slices.Contains(values, got) {
+			c.w.fail("stretch", "after %d stored rounds, %s has %q", done, name, got)
+		}
+	}
+	compare(newsReceiver, []string{unbrokenNews(int(done)), unbrokenNews(int(done) + 1)})
+	sum, unbroken := 0, x.loop.unbroken
+	for position, name := range x.group {
+		if len(unbroken[int(done)]) == position {
+			unbroken[int(done)] = append(unbroken[int(done)], c.w.plan.unbrokenMember(int(done), position, len(x.group)))
+		}
+		compare(name, unbroken[int(done)][position])
+		total, _ := strconv.Atoi(c.namespace(name).items[totalKey])
+		sum += total
+	}
+	if isExact && sum != 0 {
+		c.w.fail("stretch", "after %d stored rounds, the total is %d", done, sum)
+	}
+	if !c.hasOpenStretch(x) {
+		return
+	}
+	for _, name := range append(slices.Clone(x.group), newsReceiver) {
+		t := c.state.Head(name)
+		if t != nil && c.state.DraftOf(t).Stretch == 0 {
+			c.w.fail("stretch", "task %s is first in %s during a stretch", t.ID, name)
+		}
+	}
+}
+
+// adoptNamespace takes the version and the variables of the loop from the state, after checking that
+// the variables of other tasks are unchanged.
+func (c *checker) adoptNamespace(name string) {
+	d, n := c.namespace(name), c.state.Namespace(name)
+	items, version := namespaceItems(c.state, name), uint64(0)
+	if n != nil {
+		version = n.Version
+	}
+	if version == d.version() && maps.Equal(items, d.items) {
+		return
+	}
+	c.followStoredEffects(items)
+	if items["log"] != d.items["log"] {
+		c.w.fail("stretch", "the loop has changed the log of %s from %q to %q", name, d.items["log"], items["log"])
+	}
+	d.items, d.versions = items, d.versions[:min(version, d.version())] // a removal lowers the version
+	for d.version() < version {
+		d.versions = append(d.versions, items)
+	}
+}

@@ -1,0 +1,89 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/api"
+	"farm/internal/work/taskopts/batches"
+	"farm/scheduler"
+)
+
+// opBatch is an automatic batch with N inputs, which often yields. Its ID is JOB.POSITION. A seal with
+// this operation counts inputs instead of tasks.
+const opBatch = "batch"
+
+// makeBatch gives the submission of a map's task its inputs.
+func (e *Event) makeBatch(c *scheduler.Submit) {
+	first, _ := mapPosition(e.ID, e.Job)
+	inputs := min(max(e.N, 1), batches.Usual)
+	body, err := proto.Marshal(&api.Work{Source: string(e.body()), First: first, Inputs: make([][]byte, inputs), Divisible: true, Automatic: true})
+	if err != nil {
+		panic(err)
+	}
+	c.Body, c.Inputs = body, uint64(inputs)
+	c.Options = &scheduler.TaskOptions{Span: scheduler.Span{First: first, Count: c.Inputs}}
+}
+
+// inputsIn returns the number of inputs in the body of a batch.
+func inputsIn(body []byte) uint64 {
+	var w api.Work
+	if err := proto.Unmarshal(body, &w); err != nil {
+		panic(err)
+	}
+	return uint64(len(w.Inputs))
+}
+
+// reportBatch lets each attempt of a batch stop at another input.
+func (x *execution) reportBatch(r *api.Complete) {
+	inputs := inputsIn(x.Assign.Work)
+	if x.Assign.MayYield {
+		r.Unstarted = hashOf(fmt.Sprint(x.Task, x.Number)) % uint32(inputs)
+	}
+	r.Done = inputs - uint64(r.Unstarted)
+}
+
+// followBatch checks that a batch succeeds with exactly the inputs that have run, and that a new task has
+// each other input. It adds these tasks.
+func (c *checker) followBatch(k *expectedTask, x *scheduler.Complete) {
+	t := c.state.Task(k.id)
+	if k.work.op != opBatch || t.State != scheduler.Succeeded { // the scheduler can discard the attempt
+		return
+	}
+	if kept := inputsIn(t.ReadBody()); kept != x.InputsDone || t.InputSpan().Count != kept {
+		c.w.fail("job", "batch %s has succeeded with %d inputs, of which %d have run", k.id, kept, x.InputsDone)
+	}
+	first, _ := mapPosition(k.id, k.job)
+	next, end := first+x.InputsDone, first+inputsIn(k.body)
+	for next < end {
+		id := fmt.Sprint(k.job, ".", next)
+		if c.state.Task(id) == nil {
+			break
+		}
+		if got := c.state.Task(id).Priority; got != t.Priority {
+			c.w.fail("job", "part %s has the priority %d, and its batch %d", id, got, t.Priority)
+		}
+		body := c.state.Task(id).ReadBody()
+		c.addSubmitted(&scheduler.Submit{ID: id, Job: k.job, Kind: scheduler.Run, Body: body, Awaited: k.awaited})
+		c.tasks[id].batchOrder = c.placeOf(t)
+		next += inputsIn(body)
+	}
+	if next != end {
+		c.w.fail("job", "the parts of batch %s end before input %d, want %d", k.id, next, end)
+	}
+}
+
+// placeOf returns the Order with which a task waits for a worker. A part has that of its batch.
+func (c *checker) placeOf(t *scheduler.TaskRecord) uint64 {
+	return cmp.Or(c.tasks[t.ID].batchOrder, t.Order)
+}
+
+// sealCommand returns the command of a seal event.
+func (e *Event) sealCommand() scheduler.Command {
+	if e.Op == opBatch {
+		return &scheduler.SealJob{ID: e.ID, Inputs: uint64(e.N)}
+	}
+	return &scheduler.SealJob{ID: e.ID, Total: uint64(e.N)}
+}

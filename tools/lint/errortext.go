@@ -1,0 +1,322 @@
+package main
+
+import (
+	"go/ast"
+	"go/token"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// wordingPackage is the one package that may read the wording of farm's own errors.
+const wordingPackage = "internal/work/wording"
+
+// testSupport lists the folders whose code checks farm. Like tests, it may expect certain messages.
+var testSupport = []string{"chaos", "replica/internal/sim", "internal/testutil", "internal/released", "internal/namespace/gotest", "tools"}
+
+// textExceptions lists the functions that may match the text of errors, as FOLDER.NAME, each with its reason.
+var textExceptions = map[string]string{
+	// These errors of other libraries and programs have nothing but text.
+	"cmd/farm/internal/cli/cmdline.FlagError":   "package flag",
+	"cmd/farm/internal/httpapi.decode":          "encoding/json",
+	"cmd/farm/internal/assist.FindMissing":      "go/scanner",
+	"internal/engine/cell.adviseImports":        "go/types",
+	"internal/engine/cell.allowUnexported":      "go/types",
+	"internal/engine/cell.dropBindingErrors":    "go/types",
+	"internal/engine/cell.sortErrors":           "go/types",
+	"internal/engine/cell.syntaxErrors":         "go/scanner",
+	"internal/engine/cell.typeErrors":           "go/types",
+	"internal/engine/internal/lower.specialize": "go/types",
+	"internal/engine/vm.LoadWithViews":          "go/types",
+	"internal/engine/vm.check":                  "go/types",
+	"internal/engine/vm/rtype.errorsHold":       "it checks that the runtime prints the vm's errors like its own",
+	"internal/program/gobuild.diagnose":         "the linker",
+	"internal/namespace/live.faultText":         "the runtime, for the types of yaegi",
+	"internal/namespace/live.goPanicValue":      "yaegi and reflect",
+	"internal/namespace/live.recordPanic":       "the runtime, for the types of yaegi",
+	"internal/namespace/live.runError":          "yaegi",
+	"replica/internal/errs.Reason":              "gRPC",
+	"internal/worker/internal/command.hint":     "commands",
+
+	// These functions read a format, and not words.
+	"cmd/farm/internal/assist.annotate":      "TaskError.Message promises positions as LINE:COLUMN",
+	"cmd/farm/internal/dashboard.markSource": "TaskError.Message promises positions as LINE:COLUMN",
+	"scheduler.decodeFailure":                "reports and earlier records have a failure as KIND: DETAIL",
+	"scheduler.withoutLabel":                 "it cuts the attempt or the kind off a cause, and decides nothing",
+
+	"internal/agent/attempts.nameLetter": "reports have a failure as KIND: DETAIL",
+
+	// These functions compare codes, whose names only look like text.
+	"internal/worker/internal/runner.RecordWhole": "its field Cause is a code of the type changes.Cause",
+	"replica/taskindex.nameWorkAhead":             "the cause of a wait is a code of package waiting",
+	"tasks.TimeFor":                               "the cause of a wait is a code of package waiting",
+	"cmd/farm/internal/cli/job.speedText":         "the cause of a wait is a code of package waiting",
+	"scheduler.sender":                            "source.Message is a code",
+	"scheduler.recordSender":                      "source.Message is a code",
+	"scheduler.missesPart":                        "source.Message is a code",
+	"tasks.sortMessages":                          "source.Message is a code",
+
+	// These functions work with any wording.
+	"backup.damaged":                        "it shortens a message by the text of an error that it wraps",
+	"cmd/farm.Error":                        "it shortens a message by the text of an error that it wraps",
+	"cmd/farm/internal/jupyter.submitStage": "it replaces the name of a generated function by the user's",
+	"cmd/farm/internal/cli/task.repeats":    "it tells a repeated message once",
+	"cmd/farm/internal/cli/task.showRounds": "it tells a repeated message once",
+	"cmd/farm/internal/httpapi.warn":        "it tells a repeated message once",
+	"cmd/farm/internal/remote.tellLoss":     "it tells a repeated message once",
+	"internal/base/text/advice.Split":       "it shortens a message by the advice that the error holds",
+	"replica/apiconv.moveTask":              "it replaces a date, with the function that has written it",
+	"replica/internal/consensus.refuse":     "it logs a repeated message once",
+	"replica/taskindex.addRetrying":         "it groups equal messages",
+
+	"cmd/farm/internal/cli/work.Fold": "it hides one piece of advice, and TestCellsPointToPrograms keeps both texts equal",
+}
+
+// noErrorText is the rule that product code does not match the text of an error or a failure. Such
+// code changes its behaviour when somebody rewords a message.
+func noErrorText(file sourceFile) []finding {
+	folder := path.Dir(file.path)
+	supports := func(root string) bool { return folder == root || strings.HasPrefix(folder, root+"/") }
+	if strings.HasSuffix(file.path, "_test.go") || folder == wordingPackage || slices.ContainsFunc(testSupport, supports) {
+		return nil
+	}
+	var found []finding
+	for _, m := range textMatches(file.syntax) {
+		if textExceptions[folder+"."+m.function] == "" {
+			found = append(found, finding{m.pos, m.pos, "this code matches the text of an error; give the error a code, a field or a type, or see " + wordingPackage})
+		}
+	}
+	return found
+}
+
+// textMatch is a place that matches the text of an error.
+type textMatch struct {
+	pos      token.Pos
+	function string // empty outside functions
+}
+
+// textMatches returns the places in a file that match the text of an error. It knows no types, so it
+// recognises such a text by the name of its field or method. It follows the text through local
+// variables, and into the functions of the same file.
+func textMatches(file *ast.File) []textMatch {
+	flow := &textFlow{functions: map[string][]*scope{}}
+	var scopes []*scope
+	for _, decl := range file.Decls {
+		s := &scope{flow: flow, decl: decl, texts: map[string]bool{}}
+		if f, ok := decl.(*ast.FuncDecl); ok {
+			s.name, s.params = f.Name.Name, f.Type.Params
+			flow.functions[s.name] = append(flow.functions[s.name], s)
+		}
+		scopes = append(scopes, s)
+	}
+	for flow.grown = true; flow.grown; {
+		flow.grown = false
+		for _, s := range scopes {
+			s.follow()
+		}
+	}
+	var found []textMatch
+	for _, s := range scopes {
+		for node := range ast.Preorder(s.decl) {
+			if s.matches(node) {
+				found = append(found, textMatch{node.Pos(), s.name})
+			}
+		}
+	}
+	return found
+}
+
+// textFlow is the state of the search for the variables of a file that hold the text of an error.
+type textFlow struct {
+	functions map[string][]*scope // functions and methods by their names
+	grown     bool                // this round has found a further variable
+}
+
+// scope is one declaration of a file.
+type scope struct {
+	flow   *textFlow
+	decl   ast.Decl
+	name   string          // of a function
+	params *ast.FieldList  // of a function
+	texts  map[string]bool // names of the variables that hold the text of an error
+}
+
+// follow marks the variables and parameters that receive the text of an error in the scope.
+func (s *scope) follow() {
+	for node := range ast.Preorder(s.decl) {
+		switch n := node.(type) {
+		case *ast.AssignStmt:
+			for i, target := range n.Lhs {
+				s.assign(target, n.Rhs[min(i, len(n.Rhs)-1)])
+			}
+		case *ast.ValueSpec:
+			for i, value := range n.Values {
+				s.assign(n.Names[i], value)
+			}
+		case *ast.RangeStmt:
+			if n.Value != nil {
+				s.assign(n.Value, n.X)
+			} else if _, iterator := n.X.(*ast.CallExpr); iterator {
+				s.assign(n.Key, n.X)
+			}
+		case *ast.CallExpr:
+			s.pass(n)
+			s.markByName(n)
+		}
+	}
+}
+
+func (s *scope) assign(target, value ast.Expr) {
+	if name, ok := target.(*ast.Ident); ok && s.isText(value) {
+		s.mark(name.Name)
+	}
+}
+
+func (s *scope) mark(name string) {
+	if !s.texts[name] {
+		s.texts[name], s.flow.grown = true, true
+	}
+}
+
+// markByName marks a variable that a call gives to package strings, if its name suggests a message.
+func (s *scope) markByName(call *ast.CallExpr) {
+	if pkg, _ := calleeOf(call); pkg != "strings" || len(call.Args) == 0 {
+		return
+	}
+	if variable, ok := call.Args[0].(*ast.Ident); ok && messageName.MatchString(variable.Name) {
+		s.mark(variable.Name)
+	}
+}
+
+// pass marks the parameters of the file's functions to which a call passes the text of an error.
+func (s *scope) pass(call *ast.CallExpr) {
+	_, name := calleeOf(call)
+	for _, callee := range s.flow.functions[name] {
+		i := 0
+		for _, field := range callee.params.List {
+			for _, param := range field.Names {
+				if i < len(call.Args) && isString(field.Type) && s.isText(call.Args[i]) {
+					callee.mark(param.Name)
+				}
+				i++
+			}
+		}
+	}
+}
+
+func isString(t ast.Expr) bool {
+	name, ok := t.(*ast.Ident)
+	return ok && name.Name == "string"
+}
+
+var (
+	// textName matches the names of the fields and methods that have the text of an error.
+	textName = regexp.MustCompile(`^(Get)?(Error|Message|Msg|Detail|Causes?|Problem)$`)
+	// messageName matches the usual names of variables that have such a text.
+	messageName = regexp.MustCompile(`^(messages?|msg|cause|failure|reason|problem)$`)
+	// errorName matches the usual names of variables and fields that have an error.
+	errorName = regexp.MustCompile(`^err$|Err$`)
+	// passingName matches the functions of strings and bytes whose result has a part of their first argument.
+	passingName = regexp.MustCompile(`^(Trim|To|Cut|Split|Fields|Lines|Replace|Join|Clone)`)
+	// searchName matches the functions of strings, bytes and slices that look for their second argument.
+	searchName = regexp.MustCompile(`^(Contains|Has|Cut|Index|LastIndex|Equal|Compare|Count|Split|Replace|TrimPrefix|TrimSuffix)`)
+	// regexpName matches the functions and methods of regexp that search a text.
+	regexpName = regexp.MustCompile(`^(Match(String)?|Find(All)?(String)?(Submatch)?(Index)?|ReplaceAll(Literal)?String(Func)?)$`)
+)
+
+// isText reports whether the value of an expression contains the text of an error.
+func (s *scope) isText(e ast.Expr) bool {
+	switch e := ast.Unparen(e).(type) {
+	case *ast.Ident:
+		return s.texts[e.Name]
+	case *ast.SelectorExpr:
+		return textName.MatchString(e.Sel.Name)
+	case *ast.IndexExpr:
+		return s.isText(e.X)
+	case *ast.SliceExpr:
+		return s.isText(e.X)
+	case *ast.BinaryExpr:
+		return e.Op == token.ADD && (s.isText(e.X) || s.isText(e.Y))
+	case *ast.CallExpr:
+		return s.returnsText(e)
+	}
+	return false
+}
+
+func (s *scope) returnsText(call *ast.CallExpr) bool {
+	_, toBytes := call.Fun.(*ast.ArrayType)
+	switch pkg, name := calleeOf(call); {
+	case len(call.Args) == 0:
+		return textName.MatchString(name)
+	case toBytes, isString(call.Fun), (pkg == "strings" || pkg == "bytes") && passingName.MatchString(name):
+		return s.isText(call.Args[0])
+	case pkg == "fmt" && strings.HasPrefix(name, "Sprint"), pkg == "cmp" && name == "Or":
+		return slices.ContainsFunc(call.Args, func(arg ast.Expr) bool { return s.isText(arg) || pkg == "fmt" && isError(arg) })
+	}
+	return false
+}
+
+func isError(e ast.Expr) bool {
+	_, name := nameOf(e)
+	return errorName.MatchString(name)
+}
+
+// matches reports whether a node compares the text of an error with another text, or searches it.
+func (s *scope) matches(node ast.Node) bool {
+	switch n := node.(type) {
+	case *ast.BinaryExpr:
+		return (n.Op == token.EQL || n.Op == token.NEQ) && s.compares(n.X, n.Y)
+	case *ast.SwitchStmt:
+		return n.Tag != nil && s.isText(n.Tag)
+	case *ast.CallExpr:
+		switch pkg, name := calleeOf(n); {
+		case pkg == "strings" || pkg == "bytes" || pkg == "slices" && !strings.HasSuffix(name, "Func"):
+			return searchName.MatchString(name) && len(n.Args) > 1 && s.compares(n.Args[0], n.Args[1])
+		case pkg == "fmt":
+			return strings.HasPrefix(name, "Sscan") && len(n.Args) > 0 && s.isText(n.Args[0])
+		case pkg == "regexp":
+			return regexpName.MatchString(name) && slices.ContainsFunc(n.Args, s.isText)
+		default:
+			return regexpName.MatchString(name) && len(n.Args) > 0 && s.isText(n.Args[0])
+		}
+	}
+	return false
+}
+
+// compares reports whether one expression is the text of an error, and the other one can have words.
+func (s *scope) compares(a, b ast.Expr) bool {
+	_, name := nameOf(a)
+	_, literal := b.(*ast.BasicLit)
+	return (s.isText(a) || literal && messageName.MatchString(name)) && !wordless(b) || s.isText(b) && !wordless(a)
+}
+
+// wordless reports whether an expression is nil, a number or white space. Code may ask whether there
+// is a message, and may divide it into lines.
+func wordless(e ast.Expr) bool {
+	switch e := e.(type) {
+	case *ast.Ident:
+		return e.Name == "nil"
+	case *ast.BasicLit:
+		text, err := strconv.Unquote(e.Value)
+		return err != nil || strings.TrimSpace(text) == ""
+	}
+	return false
+}
+
+func calleeOf(call *ast.CallExpr) (qualifier, name string) { return nameOf(call.Fun) }
+
+// nameOf returns the last name of an expression, and the name of the package or variable before it.
+func nameOf(e ast.Expr) (qualifier, name string) {
+	switch e := e.(type) {
+	case *ast.Ident:
+		return "", e.Name
+	case *ast.SelectorExpr:
+		if x, ok := e.X.(*ast.Ident); ok {
+			qualifier = x.Name
+		}
+		return qualifier, e.Sel.Name
+	}
+	return "", ""
+}

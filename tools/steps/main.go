@@ -1,0 +1,208 @@
+// Command steps is farm's side of the cases "contexts", "methods" and "rounds" of tools/peers. It starts a farm in the current folder with the
+// farm command that its first argument names. Then it reads a list of steps as JSON, and prints the median milliseconds of each step.
+// With the folder of a package as a second argument, the steps call the methods of its type Actor, or run its loops.
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+// step is a cell or a method that runs repeatedly in some contexts. Afterwards, the expression Check must be true, or the
+// last call must have returned Want.
+type step struct {
+	Contexts, Runs int
+	Scatter        int // numbers to scatter, instead of a cell
+	Go             struct{ Setup, Step, Check string }
+	// With Rounds, each run repeats the cell with its messages so many times: as a loop of the farm, or with
+	// Driven as a loop of this program.
+	Rounds int
+	Driven bool
+	Loop   *timedLoop // instead of a cell or a method
+	Method struct {
+		Setup, Step string
+		Want        int
+		// With Batches, the namespaces have a deployment, and each run calls each of them so many times from each of AtOnce callers.
+		Batches, AtOnce int
+	}
+}
+
+func main() {
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run() (err error) {
+	if len(os.Args) != 2 && len(os.Args) != 3 {
+		return errors.New("usage: steps FARM [PACKAGE] < STEPS")
+	}
+	var steps []step
+	if err := json.NewDecoder(os.Stdin).Decode(&steps); err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	cluster, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: ".farm", Binary: os.Args[1]})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, cluster.Stop()) }()
+	client, err := tasks.Options{Token: cluster.Token()}.Dial(ctx, cluster.Addrs()...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	measure := func(s step) (float64, error) { return s.measureCell(ctx, client) }
+	if len(os.Args) == 3 {
+		program, err := client.Build(ctx, os.Args[2], tasks.BuildOptions{})
+		if err != nil {
+			return err
+		}
+		measure = func(s step) (float64, error) {
+			if s.Loop != nil {
+				return s.measureLoop(ctx, client, os.Args[2], program)
+			}
+			if s.Method.Batches > 0 {
+				return s.measureDeployed(ctx, client, program)
+			}
+			return s.measureMethod(ctx, client, program)
+		}
+	}
+	medians := make([]float64, len(steps))
+	for i, s := range steps {
+		if medians[i], err = measure(s); err != nil {
+			return fmt.Errorf("%s: %w", cmp.Or(s.Go.Step, s.Method.Step, fmt.Sprint(s.Loop)), err)
+		}
+	}
+	return json.NewEncoder(os.Stdout).Encode(medians)
+}
+
+func (s step) measureCell(ctx context.Context, client *tasks.Client) (milliseconds float64, err error) {
+	if s.Scatter > 0 {
+		return s.measureScatter(ctx, client)
+	}
+	view := s.view(client, fmt.Sprint("c", s.Contexts))
+	if _, err := view.Exec(ctx, s.Go.Setup); err != nil {
+		return 0, err
+	}
+	milliseconds, err = s.median(func() error { return s.runCell(ctx, view) })
+	if err != nil {
+		return 0, err
+	}
+	results, err := view.Exec(ctx, s.Go.Check)
+	if err != nil {
+		return 0, err
+	}
+	for _, r := range results {
+		if string(r.Value) != "true" {
+			return 0, fmt.Errorf("%s is %s", s.Go.Check, r.Value)
+		}
+	}
+	return milliseconds, nil
+}
+
+// runCell is one run of a cell.
+func (s step) runCell(ctx context.Context, view *tasks.View) (err error) {
+	switch {
+	case s.Rounds == 0:
+		_, err = view.Exec(ctx, s.Go.Step)
+	case s.Driven:
+		for i := 0; i < s.Rounds && err == nil; i++ {
+			_, err = view.Exec(ctx, s.Go.Step)
+		}
+	default:
+		_, err = view.Step(ctx, tasks.Task{Source: s.Go.Step}, tasks.StepOptions{Rounds: s.Rounds})
+	}
+	return err
+}
+
+func (s step) measureMethod(ctx context.Context, client *tasks.Client, program *tasks.Program) (milliseconds float64, err error) {
+	view := s.view(client, s.Method.Step)
+	if _, err := view.Run(ctx, program.Method("Actor."+s.Method.Setup)); err != nil {
+		return 0, err
+	}
+	var results []int
+	milliseconds, err = s.median(func() (err error) {
+		results, err = tasks.CallEach[int](ctx, view, program.Method("Actor."+s.Method.Step))
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	for _, got := range results {
+		if got != s.Method.Want {
+			return 0, fmt.Errorf("the last call has returned %d, not %d", got, s.Method.Want)
+		}
+	}
+	return milliseconds, nil
+}
+
+// measureDeployed is measureMethod for calls that name only a method of a deployment.
+func (s step) measureDeployed(ctx context.Context, client *tasks.Client, program *tasks.Program) (milliseconds float64, err error) {
+	prefix := "deployed-" + tasks.NewID()
+	if _, err := client.Deploy(ctx, tasks.Deployment{Pattern: prefix + "-*", Program: program}); err != nil {
+		return 0, err
+	}
+	view := s.view(client, prefix)
+	if _, err := view.Run(ctx, tasks.Method("Actor."+s.Method.Setup)); err != nil {
+		return 0, err
+	}
+	milliseconds, err = s.median(func() error {
+		var callers errgroup.Group
+		for range s.Method.AtOnce {
+			callers.Go(func() (err error) {
+				for i := 0; i < s.Method.Batches && err == nil; i++ {
+					_, err = view.Run(ctx, tasks.Method("Actor."+s.Method.Step))
+				}
+				return err
+			})
+		}
+		return callers.Wait()
+	})
+	if err != nil {
+		return 0, err
+	}
+	counts, err := tasks.DeclareVar[int]("calls").Pull(ctx, view)
+	if err == nil && slices.ContainsFunc(counts, func(n int) bool { return n != s.Method.Want }) {
+		err = fmt.Errorf("the objects have counted %v calls, not %d", counts, s.Method.Want)
+	}
+	return milliseconds, err
+}
+
+// view returns the contexts of the step. Their names begin with the prefix.
+func (s step) view(client *tasks.Client, prefix string) *tasks.View {
+	names := make([]string, s.Contexts)
+	for i := range names {
+		names[i] = fmt.Sprintf("%s-%d", prefix, i)
+	}
+	return client.View(names...)
+}
+
+// median calls a function for each run of the step, and returns its median time.
+func (s step) median(once func() error) (milliseconds float64, err error) {
+	times := make([]float64, s.Runs)
+	for i := range times {
+		begun := time.Now()
+		if err := once(); err != nil {
+			return 0, err
+		}
+		times[i] = time.Since(begun).Seconds() * 1000
+	}
+	slices.Sort(times)
+	return times[s.Runs/2], nil
+}
