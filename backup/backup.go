@@ -18,7 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"farm/fsm"
-	"farm/internal/base/sys/atomicfile"
+	"farm/internal/base/disk/atomicfile"
 	"farm/replica"
 	"farm/scheduler"
 	"farm/tasks"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/base/sys/atomicfile"
-	"farm/internal/base/sys/durable"
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/atomicfile"
 	"farm/tasks"
 )
 
@@ -51,7 +51,7 @@ func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, ke
 }
 
 func saveInFolder(ctx context.Context, from source, dir string, keep int, keys []AgeKey) (d *Description, path string, err error) {
-	if err := durable.MkdirAll(filepath.Clean(dir)); err != nil {
+	if err := disk.MkdirAllSynced(filepath.Clean(dir)); err != nil {
 		return nil, "", err
 	}
 	d, err = saveAs(ctx, from, dir, keys, func(d *Description) string {
@@ -84,7 +84,7 @@ func saveAs(ctx context.Context, from source, dir string, keys []AgeKey, path fu
 	if err := os.Rename(f.Name(), path(d)); err != nil {
 		return nil, err
 	}
-	if err := durable.SyncFolder(dir); err != nil {
+	if err := disk.SyncFolder(dir); err != nil {
 		return d, err
 	}
 	from.confirm(ctx, d)

@@ -15,9 +15,9 @@ import (
 	"farm/fsm"
 	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/work/caution"
 	"farm/internal/work/kinds"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
+	"farm/internal/work/warning/caution"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 	"farm/tasks"
@@ -274,5 +274,5 @@ func remarkOnLoop(ctx context.Context, s *scheduler.State, name string) {
 	if x := s.StepInfo(loops[0], nil); x.StoreEvery != 0 {
 		storedRounds[x.ID] = int(x.Done)
 	}
-	warn(ctx, remark.UnfinishedLoop(loops[0], storedRounds, "only a restore of the whole farm brings back the loop and its messages from this backup"))
+	warn(ctx, warning.UnfinishedLoop(loops[0], storedRounds, "only a restore of the whole farm brings back the loop and its messages from this backup"))
 }

@@ -10,7 +10,7 @@ import (
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
 	"farm/internal/testutil/tier"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/replica"
 	"farm/tasks"
 )
@@ -107,7 +107,7 @@ func TestRestoreNamesSkippedRuns(t *testing.T) {
 	}
 	file := save(t, old)
 	var said []string
-	ctx := remark.To(t.Context(), func(text string) {
+	ctx := warning.To(t.Context(), func(text string) {
 		if !strings.Contains(text, "farm restore --unpause") {
 			said = append(said, text)
 		}
@@ -130,7 +130,7 @@ func TestOnlyUnfinishedWorkPausesARestoredFarm(t *testing.T) {
 	wantPaused := func(what string, want bool) {
 		t.Helper()
 		var said string
-		v, err := Restore(remark.To(ctx, func(text string) { said += text }), bytes.NewReader(save(t, c)), t.TempDir(), RestoreOptions{})
+		v, err := Restore(warning.To(ctx, func(text string) { said += text }), bytes.NewReader(save(t, c)), t.TempDir(), RestoreOptions{})
 		if err != nil || v.Paused != want || strings.Contains(said, "farm restore --unpause") != want {
 			t.Errorf("with %s, the restore gives %+v, and says %q: %v", what, v, said, err)
 		}

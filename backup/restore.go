@@ -14,11 +14,10 @@ import (
 	"syscall"
 
 	"farm/fsm"
-	"farm/internal/base/sys/durable"
-	"farm/internal/base/sys/owner"
+	"farm/internal/base/disk"
 	"farm/internal/command/argv"
 	"farm/internal/credential"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/replica"
 	"farm/scheduler"
 	"farm/tasks"
@@ -78,7 +77,7 @@ func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v 
 		c.Secret = &secret
 	}
 	var remarks []string // they wait until the whole file is checked
-	noting := remark.To(ctx, func(text string) { remarks = append(remarks, text) })
+	noting := warning.To(ctx, func(text string) { remarks = append(remarks, text) })
 	v.Description, err = unpack(ctx, r, o.Keys, func(h *fsm.BackupHeader, snapshot io.Reader) error { return replica.Restore(noting, h, snapshot, c) })
 	if err != nil {
 		return nil, err
@@ -111,7 +110,7 @@ func RestoreLocal(ctx context.Context, r io.Reader, dir string, o RestoreOptions
 		return nil, err
 	}
 	parent := filepath.Dir(dir)
-	if err := durable.MkdirAll(parent); err != nil {
+	if err := disk.MkdirAllSynced(parent); err != nil {
 		return nil, err
 	}
 	building, err := os.MkdirTemp(parent, ".farm-restore-")
@@ -120,7 +119,7 @@ func RestoreLocal(ctx context.Context, r io.Reader, dir string, o RestoreOptions
 	}
 	defer os.RemoveAll(building)
 	secret, err := credential.LocalSecret(building, false)
-	if err := errors.Join(err, durable.WriteFile(filepath.Join(building, ".gitignore"), []byte("*\n"))); err != nil {
+	if err := errors.Join(err, disk.WriteSynced(filepath.Join(building, ".gitignore"), []byte("*\n"))); err != nil {
 		return nil, err
 	}
 	o.NodeID, o.Secret = "n1", secret.Text()
@@ -128,13 +127,13 @@ func RestoreLocal(ctx context.Context, r io.Reader, dir string, o RestoreOptions
 	if err != nil {
 		return nil, err
 	}
-	if err := owner.Of(dir).Give(building, func(string) bool { return true }); err != nil {
+	if err := disk.OwnerOf(dir).Give(building, func(string) bool { return true }); err != nil {
 		return nil, err
 	}
 	if err := syscall.Rename(building, dir); err != nil { // unlike os.Rename, it replaces an empty folder
 		return nil, fmt.Errorf("create %s: %w", dir, err)
 	}
-	return v, durable.SyncFolder(parent)
+	return v, disk.SyncFolder(parent)
 }
 
 // Verify checks a backup by restoring it into a temporary folder.
@@ -144,12 +143,12 @@ func Verify(ctx context.Context, r io.Reader, keys ...AgeKey) (*Inventory, error
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	silent := remark.To(ctx, func(string) {}) // nobody runs this farm, so it skips nothing
+	silent := warning.To(ctx, func(string) {}) // nobody runs this farm, so it skips nothing
 	return Restore(silent, r, dir, RestoreOptions{Keys: keys, Secret: credential.NewFounder().Text()})
 }
 
 func warn(ctx context.Context, text string) {
-	if !remark.Tell(ctx, text) {
+	if !warning.Tell(ctx, text) {
 		slog.Warn("farm: " + text)
 	}
 }

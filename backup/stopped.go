@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/disk/datafolder"
 	"farm/replica"
 )
 

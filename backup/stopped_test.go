@@ -21,7 +21,7 @@ import (
 	"farm/internal/base/net/ports/portstest"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/testutil/tier"
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/replica"
 	"farm/scheduler"
 	"farm/tasks"
@@ -141,7 +141,7 @@ func TestStoppedFarm(t *testing.T) {
 	client := connect(t, "", origin.API())
 	must(t, client.Namespace("old").Set(t.Context(), "x", 1))
 	first := save(t, client)
-	must(t, origin.Stop(t.Context())) // a running node reads bug.Provoke
+	must(t, origin.Stop(t.Context())) // a running node reads problem.ProvokeBug
 	for _, logStore := range []string{"wal", "boltdb"} {
 		t.Run(logStore, func(t *testing.T) { testStoppedFarm(t, first, logStore) })
 	}
@@ -210,15 +210,15 @@ func testStoppedFarm(t *testing.T, first []byte, logStore string) {
 
 // The nodes have answered the entry whose changes they cannot store, so the backup must not claim to be complete.
 func testPanicInAFlush(t *testing.T, unflushed []string) {
-	bug.Provoke = func(state, _ any) {
+	problem.ProvokeBug = func(state, _ any) {
 		isStoring := bytes.Contains(debug.Stack(), []byte("(*Machine).settle("))
 		if isStoring && state.(*scheduler.State).Namespace("poison") != nil {
 			panic("poisoned")
 		}
 	}
-	defer func() { bug.Provoke = nil }()
+	defer func() { problem.ProvokeBug = nil }()
 	_, err := replica.Verify(t.Context(), copyFolders(t, unflushed[:1])[0])
-	if b, isBug := errors.AsType[*bug.Error](err); !isBug || strings.Contains(b.Remedy(), "no data is lost") {
+	if b, isBug := errors.AsType[*problem.BugError](err); !isBug || strings.Contains(b.Remedy(), "no data is lost") {
 		t.Errorf("Verify: %v", err)
 	}
 	file, s := saveStopped(t, unflushed...)
@@ -229,12 +229,12 @@ func testPanicInAFlush(t *testing.T, unflushed []string) {
 }
 
 func testPanicInTheReplay(t *testing.T, unflushed, flushed []string) {
-	bug.Provoke = func(_, command any) {
+	problem.ProvokeBug = func(_, command any) {
 		if c, ok := command.(*scheduler.Submit); ok && c.Namespace == "poison" {
 			panic("poisoned")
 		}
 	}
-	defer func() { bug.Provoke = nil }()
+	defer func() { problem.ProvokeBug = nil }()
 	file, s := saveStopped(t, unflushed...)
 	wantNamespaces(t, file, "old large before")
 	if s.Panic == nil || s.Doubt != "" {
@@ -242,7 +242,7 @@ func testPanicInTheReplay(t *testing.T, unflushed, flushed []string) {
 	}
 
 	// A node that has got further shows that only this build panics.
-	_, err := (&bug.Error{Entry: s.PanicEntry + 1}).Save(unflushed[2])
+	_, err := (&problem.BugError{Entry: s.PanicEntry + 1}).Save(unflushed[2])
 	must(t, err)
 	if _, s := saveStopped(t, unflushed...); !strings.Contains(s.Doubt, "node n3 has applied") {
 		t.Errorf("with the report of a later panic: %+v", s)

@@ -73,7 +73,7 @@ type clientJob struct {
 	jobPlan
 	x      *run
 	name   string // of its namespaces and folder; also the ID of the job, unless the client chooses that
-	client *process
+	client *childProcess
 }
 
 // jobInterface is a way to start a job.

@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/clock"
-	"farm/internal/base/sys/failpoint"
-	"farm/internal/base/sys/platform"
+	"farm/internal/base/clock"
+	"farm/internal/base/disk"
+	"farm/internal/base/failpoint"
 	"farm/internal/credential"
 	"farm/tasks"
 )
@@ -41,7 +41,7 @@ type node struct {
 	host      int // number from which its addresses are computed
 	dir       string
 	build     build
-	proc      *process
+	proc      *childProcess
 	conn      *credential.Channel // connection to the node itself, not to its proxy
 	smallDisk bool                // its folder is a separate small file system, which a test can fill
 }
@@ -68,8 +68,8 @@ type cluster struct {
 	token   *credential.Token // secret of the farm; nil if it is open
 
 	mu        sync.Mutex
-	nodes     []*node    // members
-	workers   []*process // processes that serve handlers
+	nodes     []*node         // members
+	workers   []*childProcess // processes that serve handlers
 	machines  []*machine
 	founders  []string
 	nextHost  int
@@ -126,7 +126,7 @@ func (c *cluster) fillFolders() error {
 		if err := os.MkdirAll(last.dir, 0o700); err != nil {
 			return err
 		}
-		last.smallDisk = platform.MountMemory("farm-chaos", last.dir, smallDiskBytes) == nil
+		last.smallDisk = disk.MountMemory("farm-chaos", last.dir, smallDiskBytes) == nil
 	}
 	return nil
 }
@@ -507,7 +507,7 @@ func (c *cluster) stop() error {
 func (c *cluster) unmount() {
 	for _, n := range c.members() {
 		if n.smallDisk {
-			_ = platform.Unmount(n.dir)
+			_ = disk.Unmount(n.dir)
 		}
 	}
 }

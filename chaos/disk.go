@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 )
 
 const (

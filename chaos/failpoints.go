@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/tasks"
 )
 

@@ -37,7 +37,7 @@ type fileJob struct {
 	inputs  int
 	strikes []strike // each one ends a phase
 	args    []string
-	client  *process
+	client  *childProcess
 }
 
 // A strike kills something during a job with files.

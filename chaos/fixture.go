@@ -7,7 +7,7 @@ import (
 	"embed"
 	"fmt"
 
-	"farm/internal/released/untar"
+	"farm/internal/released"
 )
 
 // fixtures contains the data folders of single nodes, written by the oldest supported
@@ -27,7 +27,7 @@ func unpack(name, dir string) error {
 	if err != nil {
 		return err
 	}
-	return untar.Extract(z, dir)
+	return released.Untar(z, dir)
 }
 
 // Each fixture contains a namespace with a function and a counter. fixtureTasks tasks have

@@ -119,7 +119,7 @@ func (c *cluster) spawnWorker(i int) error {
 }
 
 // worker returns the newest process of handler worker i.
-func (c *cluster) worker(i int) *process {
+func (c *cluster) worker(i int) *childProcess {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.workers[i]

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/tasks"
 )
 

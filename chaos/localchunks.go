@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/base/sys/datafolder"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/disk/datafolder"
+	"farm/internal/base/failpoint"
 	"farm/internal/chunk/chunkdir"
 )
 

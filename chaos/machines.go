@@ -27,7 +27,7 @@ const (
 // machine is one process of "farm worker". It reaches the nodes through their proxies.
 type machine struct {
 	name string
-	proc *process
+	proc *childProcess
 }
 
 func (c *cluster) machineTokenPath() string { return filepath.Join(c.options.dir, "worker.token") }

@@ -13,22 +13,22 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/base/sys/platform"
+	"farm/internal/base/process"
 )
 
-// process is one run of a node or a handler worker.
-type process struct {
+// childProcess is one run of a node or a handler worker.
+type childProcess struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
 	err    error // result of Wait, valid after exited is closed
 }
 
-func startProcess(cmd *exec.Cmd) (*process, error) {
-	cmd.SysProcAttr = platform.ChildAttr()
+func startProcess(cmd *exec.Cmd) (*childProcess, error) {
+	cmd.SysProcAttr = process.ChildAttr()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	p := &process{cmd: cmd, exited: make(chan struct{})}
+	p := &childProcess{cmd: cmd, exited: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()
 		close(p.exited)
@@ -36,9 +36,9 @@ func startProcess(cmd *exec.Cmd) (*process, error) {
 	return p, nil
 }
 
-func (p *process) pid() int { return p.cmd.Process.Pid }
+func (p *childProcess) pid() int { return p.cmd.Process.Pid }
 
-func (p *process) hasExited() bool {
+func (p *childProcess) hasExited() bool {
 	select {
 	case <-p.exited:
 		return true
@@ -48,7 +48,7 @@ func (p *process) hasExited() bool {
 }
 
 // signal sends a signal. It returns no error if the process has already ended.
-func (p *process) signal(s syscall.Signal) error {
+func (p *childProcess) signal(s syscall.Signal) error {
 	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
 	}
@@ -57,7 +57,7 @@ func (p *process) signal(s syscall.Signal) error {
 
 // terminate sends a signal and waits for the process to end. After limit it kills the process and
 // returns an error.
-func (p *process) terminate(s syscall.Signal, limit time.Duration) error {
+func (p *childProcess) terminate(s syscall.Signal, limit time.Duration) error {
 	if err := p.signal(s); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (p *process) terminate(s syscall.Signal, limit time.Duration) error {
 }
 
 // exitStatus returns the exit code of an ended process, or -1 and the signal that killed it.
-func (p *process) exitStatus() (code int, sig syscall.Signal) {
+func (p *childProcess) exitStatus() (code int, sig syscall.Signal) {
 	if st, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && st.Signaled() {
 		return -1, st.Signal()
 	}

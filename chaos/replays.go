@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -103,8 +103,8 @@ func (x *run) checkReplays(ends map[string]*tasks.Info) {
 // worker returns a task that it has not begun.
 func wasReplayed(i *tasks.Info) bool {
 	return i.State == tasks.Succeeded && slices.ContainsFunc(i.Causes, func(stored string) bool {
-		_, cause := wording.SplitCause(stored)
-		worker, lost := wording.LostWorker(cause)
+		_, cause := warning.SplitCause(stored)
+		worker, lost := warning.LostWorker(cause)
 		return lost && worker != i.Worker
 	})
 }

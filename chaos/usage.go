@@ -3,7 +3,7 @@ package chaos
 import (
 	"context"
 
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 )
 
 // Limits for each node during a run. A healthy node stays far below them.

@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"farm/fsm/overlay"
-	"farm/internal/base/sys/budget"
-	"farm/internal/work/bug"
+	"farm/internal/base/memory"
+	"farm/internal/work/problem"
 )
 
 // A flush needs far more memory than the changed bytes: the scheduler encodes its tasks only then, and bbolt holds a new
@@ -21,7 +21,7 @@ const (
 )
 
 // flushCostLimit returns the cost at which a generation takes no further entry.
-func flushCostLimit() int { return int(min(maxFlushCost, budget.PartOfMemory(flushCostPart))) }
+func flushCostLimit() int { return int(min(maxFlushCost, memory.PartOfLimit(flushCostPart))) }
 
 // costMeter follows the cost of the current generation. Its zero value belongs to an empty generation.
 type costMeter struct {
@@ -68,7 +68,7 @@ func (m *Machine) settle() {
 		m.provoke(nil)
 		return nil
 	})
-	if panicked, isBug := errors.AsType[*bug.Error](err); isBug {
+	if panicked, isBug := errors.AsType[*problem.BugError](err); isBug {
 		panicked.Late = true
 	}
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/boltfile"
+	"farm/internal/base/disk/boltfile"
 	"farm/internal/chunk"
 	"farm/internal/testutil/damage"
 	"farm/scheduler"

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/internal/base/wire"
 )
 

@@ -36,7 +36,7 @@
 // if a stored record does not match its checksum.
 //
 // It does the same if the scheduler panics, or cannot decode a committed entry. That is a bug and no
-// damage, so it has an error and an exit code of its own (package internal/work/bug). The state stays
+// damage, so it has an error and an exit code of its own (problem.BugError). The state stays
 // locked until the process has ended, so no reader and no flush sees a part of that entry. Package
 // replica/internal/salvage then saves all earlier entries.
 //

@@ -17,7 +17,7 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/testutil/seeds"
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 )
 
@@ -389,7 +389,7 @@ func TestDamagedEntry(t *testing.T) {
 			t.Errorf("%s: the entry counts as applied", name)
 		}
 		err := m.Close()
-		if _, isBug := errors.AsType[*bug.Error](err); !errors.Is(err, c.want) || isBug == errors.Is(err, ErrNewerFormat) {
+		if _, isBug := errors.AsType[*problem.BugError](err); !errors.Is(err, c.want) || isBug == errors.Is(err, ErrNewerFormat) {
 			t.Errorf("%s: close: %v", name, err)
 		}
 	}

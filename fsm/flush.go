@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/fsm/overlay"
-	"farm/internal/base/sys/watchdog"
+	"farm/internal/base/process"
 )
 
 const (
@@ -104,8 +104,8 @@ func (m *Machine) commit(to *store, p position, g *overlay.Generation, pageBytes
 
 // watchCommit ends the process if the caller does not call the returned function in time.
 func (m *Machine) watchCommit(records, bytes int) (stop func()) {
-	limit := m.commitLimit + time.Duration(records)*commitLimitPerRecord + watchdog.WriteAllowance(bytes)
-	return watchdog.Watch(limit, func() {
+	limit := m.commitLimit + time.Duration(records)*commitLimitPerRecord + process.WriteAllowance(bytes)
+	return process.WatchCall(limit, func() {
 		m.fail(fmt.Errorf("fsm: the disk is stuck: a write of %d records took longer than %v", records, limit))
 	})
 }

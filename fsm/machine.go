@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"farm/fsm/overlay"
-	"farm/internal/base/sys/boltfile"
+	"farm/internal/base/disk/boltfile"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 )
 
@@ -221,7 +221,7 @@ func loadState(st *store) (*overlay.Overlay, *scheduler.State, error) {
 // recordsError converts the error with which the scheduler has refused stored records.
 func recordsError(err error) error {
 	var newer *scheduler.VersionError
-	var panicked *bug.Error
+	var panicked *problem.BugError
 	switch {
 	case errors.As(err, &newer): // also as the value of a panic, which is no bug then
 		return fmt.Errorf("fsm: %w: %w", ErrNewerFormat, newer)

@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"runtime/debug"
 
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 )
 
@@ -34,12 +34,12 @@ func (s *store) blameFile(p any) {
 }
 
 // explainPanic returns the error for a recovered panic of the scheduler: the error of the file, or
-// a *bug.Error. during continues the sentence "the scheduler panicked". entry can be 0.
+// a *problem.BugError. during continues the sentence "the scheduler panicked". entry can be 0.
 func explainPanic(p any, during string, entry uint64) error {
 	if fault, ofFile := p.(fileFaultError); ofFile {
 		return fault.error
 	}
-	return &bug.Error{What: "the scheduler panicked " + during, Entry: entry, Cause: p, Stack: debug.Stack()}
+	return &problem.BugError{What: "the scheduler panicked " + during, Entry: entry, Cause: p, Stack: debug.Stack()}
 }
 
 // catchPanics calls fn, which runs the scheduler outside a log entry. If fn panics, catchPanics
@@ -82,8 +82,8 @@ func withWork(position string, work subject, s *scheduler.State) string {
 
 // provoke passes a point of an entry to the tests of bugs. c is nil outside a command.
 func (m *Machine) provoke(c scheduler.Command) {
-	if bug.Provoke != nil {
-		bug.Provoke(m.state, c)
+	if problem.ProvokeBug != nil {
+		problem.ProvokeBug(m.state, c)
 	}
 }
 
@@ -102,7 +102,7 @@ func (m *Machine) stopInDecoding(index uint64, cause error) {
 		m.stopAt(entry, entry)
 	}
 	what := fmt.Sprintf("the scheduler cannot decode log entry %d", index)
-	entry.Cause = &bug.Error{What: what, Entry: index, Cause: cause}
+	entry.Cause = &problem.BugError{What: what, Entry: index, Cause: cause}
 	m.stopAt(entry, entry.Unwrap())
 }
 
@@ -122,7 +122,7 @@ func exit(log *slog.Logger, dir string, err error) {
 		log.Error("this version of farm is too old for the cluster: start this node with the same version as the other nodes", "error", err)
 		os.Exit(FatalExit)
 	}
-	b, isBug := errors.AsType[*bug.Error](err)
+	b, isBug := errors.AsType[*problem.BugError](err)
 	if !isBug {
 		log.Error("this node stops, because its state on disk is damaged or cannot be written", "error", err)
 		os.Exit(FatalExit)
@@ -132,5 +132,5 @@ func exit(log *slog.Logger, dir string, err error) {
 		report = b.Report()
 	}
 	log.Error("this node stops, because "+b.Error()+". "+b.Remedy(), "report", report)
-	os.Exit(bug.ExitCode)
+	os.Exit(problem.BugExitCode)
 }

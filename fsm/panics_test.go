@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 )
 
 // wantBug checks that an error is a panic of the scheduler, and no damage.
 func wantBug(t *testing.T, err error, entry uint64, text string) {
 	t.Helper()
-	b, isBug := errors.AsType[*bug.Error](err)
+	b, isBug := errors.AsType[*problem.BugError](err)
 	if !isBug || errors.Is(err, ErrCorrupt) {
 		t.Fatalf("got %v, want a bug", err)
 	}
@@ -26,12 +26,12 @@ func wantBug(t *testing.T, err error, entry uint64, text string) {
 
 // The process ends while the state is locked, and no part of the entry reaches the disk.
 func TestPanicInStep(t *testing.T) {
-	t.Cleanup(func() { bug.Provoke = nil })
+	t.Cleanup(func() { problem.ProvokeBug = nil })
 	for skipped, want := range map[int]string{
 		0: "the scheduler panicked in log entry 2, while it advanced the clock: two lines",
 		2: "the scheduler panicked in log entry 2, at command 2 of 3 (Cancel) for task a, token ann: two lines",
 	} {
-		bug.Provoke = nil
+		problem.ProvokeBug = nil
 		dir := t.TempDir()
 		var m *Machine
 		var fatal error
@@ -45,7 +45,7 @@ func TestPanicInStep(t *testing.T) {
 		m.ApplyBatch(command(1, submit("a", "")))
 		mustHash(t, m)
 		m.dirty = true
-		bug.Provoke = func(_, _ any) {
+		problem.ProvokeBug = func(_, _ any) {
 			skipped--
 			if skipped < 0 {
 				panic("two\nlines")
@@ -120,7 +120,7 @@ func TestPanicsOfTheFileAndOfTheScheduler(t *testing.T) {
 		return nil
 	}
 	for _, err := range []error{scan(func(string, []byte) bool { return true }), catchPanics("in a test", get), m.failed()} {
-		if _, isBug := errors.AsType[*bug.Error](err); isBug || !errors.Is(err, ErrCorrupt) {
+		if _, isBug := errors.AsType[*problem.BugError](err); isBug || !errors.Is(err, ErrCorrupt) {
 			t.Errorf("a panic of bbolt: %v", err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"farm/fsm/overlay"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/scheduler"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 )
 
 // Snapshot implements raft.FSM.

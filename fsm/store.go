@@ -18,9 +18,9 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 
 	"farm/fsm/overlay"
-	"farm/internal/base/sys/boltfile"
-	"farm/internal/base/sys/failpoint"
-	"farm/internal/base/sys/scratch"
+	"farm/internal/base/disk/boltfile"
+	"farm/internal/base/failpoint"
+	"farm/internal/base/memory"
 	"farm/internal/base/wire"
 )
 
@@ -281,7 +281,7 @@ func (s *store) commit(p position, changed *overlay.Generation, progress func())
 	if err := failpoint.Err("state.before-commit"); err != nil {
 		return fmt.Errorf("fsm: write state: %w", err)
 	}
-	var space scratch.Space
+	var space memory.Scratch
 	defer space.Release()
 	err := s.db.Update(func(tx *bbolt.Tx) error {
 		w := newWriter(tx.Bucket(recordsBucket), &m.totals, p.Level, &space)

@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/base/sys/scratch"
+	"farm/internal/base/memory"
 )
 
 const (
@@ -27,16 +27,16 @@ type writer struct {
 	level   uint64 // feature level of the state
 	read    int    // bytes of previous values since the caller has reset it
 
-	key   []byte         // key of the current record; bbolt copies it
-	small []byte         // unused memory for small stored values
-	large *scratch.Space // memory for large ones
+	key   []byte          // key of the current record; bbolt copies it
+	small []byte          // unused memory for small stored values
+	large *memory.Scratch // memory for large ones
 	// next is the first key in the file that is not less than the key of the last search, or nil
 	// if there is none. The file has no keys between the two, so most new records need no search.
 	next      []byte
 	nextKnown bool // next is valid
 }
 
-func newWriter(records *bbolt.Bucket, t *totals, level uint64, large *scratch.Space) *writer {
+func newWriter(records *bbolt.Bucket, t *totals, level uint64, large *memory.Scratch) *writer {
 	records.FillPercent = flushFill
 	return &writer{records: records, cursor: records.Cursor(), totals: t, level: level, large: large}
 }
@@ -99,7 +99,7 @@ func (w *writer) seal(head, rest []byte) []byte {
 
 // take returns an empty slice with capacity n.
 func (w *writer) take(n int) []byte {
-	if n >= scratch.MinBytes {
+	if n >= memory.MinScratchBytes {
 		return w.large.Take(n)
 	}
 	if n > len(w.small) {

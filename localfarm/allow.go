@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/sandbox"
 	"farm/internal/work/kinds"
-	"farm/internal/work/tokenid"
+	"farm/internal/work/names"
 )
 
 // allowable lists the kinds that a secured farm runs besides cells.
@@ -49,7 +49,7 @@ func (c *Cluster) allow() (env []string, err error) {
 	if c.opt.NoSandbox {
 		return append(env, "FARM_NODE_NO_SANDBOX=true"), nil
 	}
-	owner := tokenid.Of(tokenid.FirstName, c.token.Secret.Fingerprint())
+	owner := names.TokenID(names.FirstToken, c.token.Secret.Fingerprint())
 	env = append(env, "FARM_NODE_HIDE="+c.opt.Dir, "FARM_NODE_SANDBOX_OPTIONAL_FOR="+owner)
 	if c.plain() {
 		return env, nil

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/base/sys/platform"
+	"farm/internal/base/process"
 	"farm/internal/credential"
 )
 
@@ -33,7 +33,7 @@ func (w *workerProcess) start(ctx context.Context) error {
 		credential.TokenVariable+"="+w.cluster.Token(),
 		credential.FileVariable+"=")
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
-	cmd.SysProcAttr = platform.ChildAttr()
+	cmd.SysProcAttr = process.ChildAttr()
 	// The whole process group dies, because the program can be a script that starts the real worker.
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Start(); err != nil {

@@ -13,18 +13,17 @@ import (
 	"sync"
 	"time"
 
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/base/net/ports"
-	"farm/internal/base/sys/durable"
-	"farm/internal/base/sys/localdir"
-	"farm/internal/base/sys/owner"
 )
 
 // Errors of Start and Attach.
 var (
 	// ErrInUse is returned if another process runs a farm in the folder.
-	ErrInUse = localdir.ErrInUse
+	ErrInUse = datafolder.ErrInUse
 	// ErrNotRunning is returned if no process runs a farm in the folder.
-	ErrNotRunning = localdir.ErrNotRunning
+	ErrNotRunning = datafolder.ErrNotRunning
 	// ErrNodes is returned if the folder contains a farm with another number of nodes.
 	ErrNodes = errors.New("wrong number of nodes")
 	// ErrPort is returned if another process uses a port of this farm.
@@ -69,7 +68,7 @@ var ownNames = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // keepOwner gives the files that root has written to the owner of the folder.
-func keepOwner(dir string) error { return owner.Of(dir).Give(dir, ownNames().MatchString) }
+func keepOwner(dir string) error { return disk.OwnerOf(dir).Give(dir, ownNames().MatchString) }
 
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
@@ -95,12 +94,12 @@ type Attachment struct {
 }
 
 // Release ends the use of the farm.
-func (a *Attachment) Release() { localdir.Unlock(a.users) }
+func (a *Attachment) Release() { datafolder.Unlock(a.users) }
 
 // Attach returns access to the farm that another process runs in dir. If the farm is
 // starting, Attach waits. It returns ErrNotRunning if there is none.
 func Attach(ctx context.Context, dir string) (*Attachment, error) {
-	r, users, err := localdir.Attach(ctx, dir)
+	r, users, err := datafolder.Attach(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -173,5 +172,5 @@ func writeJSON(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	return durable.Replace(path, append(b, '\n'))
+	return disk.ReplaceFile(path, append(b, '\n'))
 }

@@ -19,14 +19,13 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/base/net/ports"
-	"farm/internal/base/sys/filelock"
-	"farm/internal/base/sys/localdir"
-	"farm/internal/base/sys/platform"
-	"farm/internal/base/sys/timerslack"
+	"farm/internal/base/process"
 	"farm/internal/credential"
-	"farm/internal/work/bug"
 	"farm/internal/work/kinds"
+	"farm/internal/work/problem"
 	"farm/tasks"
 )
 
@@ -202,7 +201,7 @@ func (c *Cluster) openFolder(base int) error {
 	if err := prepareFolder(c.opt.Dir); err != nil {
 		return err
 	}
-	if c.lock, err = localdir.Lock(c.path("lock"), filelock.Exclusive); err != nil {
+	if c.lock, err = datafolder.Lock(c.path("lock"), disk.ExclusiveLock); err != nil {
 		return fmt.Errorf("%s: %w", c.opt.Dir, err)
 	}
 	os.Remove(c.path("cluster.json")) // left by a farm that was killed
@@ -213,7 +212,7 @@ func (c *Cluster) openFolder(base int) error {
 	}
 	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, base, c.opt.AnyPorts, &c.ports); err != nil {
 		err = errors.Join(err, keepOwner(c.opt.Dir))
-		localdir.Unlock(c.lock)
+		datafolder.Unlock(c.lock)
 	}
 	c.procs = make([]*nodeProcess, len(c.nodes))
 	return err
@@ -260,7 +259,7 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 func (c *Cluster) writeReady() error {
 	c.writing.Lock() // several nodes can restart at the same time
 	defer c.writing.Unlock()
-	r := localdir.Running{Addrs: c.Addrs(), HTTP: c.http, Lacks: c.LacksByKind(), Gated: c.opt.BeforeWork != nil}
+	r := datafolder.Running{Addrs: c.Addrs(), HTTP: c.http, Lacks: c.LacksByKind(), Gated: c.opt.BeforeWork != nil}
 	r.Host, _ = os.Hostname() // only a message needs it
 	for i := range c.nodes {
 		r.PIDs = append(r.PIDs, c.PID(i))
@@ -303,7 +302,7 @@ func (c *Cluster) startProcess(i int, g *gate) error {
 	// process that runs the farm. The kernel kills the node when that process ends. (The
 	// kernel sends the signal when the thread ends that started the node. Go does not end
 	// its threads.)
-	cmd.SysProcAttr = platform.ChildAttr()
+	cmd.SysProcAttr = process.ChildAttr()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -313,7 +312,7 @@ func (c *Cluster) startProcess(i int, g *gate) error {
 	if p := c.procs[i]; p != nil && !p.hasExited() {
 		return fmt.Errorf("node %s is already running", n.ID)
 	}
-	if err := timerslack.Inherit(timerslack.NodeSlack, cmd.Start); err != nil {
+	if err := process.InheritTimerSlack(process.NodeTimerSlack, cmd.Start); err != nil {
 		return err
 	}
 	p := &nodeProcess{cmd: cmd, exited: make(chan struct{})}
@@ -346,10 +345,10 @@ func (p *nodeProcess) hasExited() bool {
 }
 
 func (c *Cluster) exitError(i int, p *nodeProcess) error {
-	if p.cmd.ProcessState.ExitCode() == bug.ExitCode {
+	if p.cmd.ProcessState.ExitCode() == problem.BugExitCode {
 		remedy := fmt.Sprintf(`a restart would fail again: save the stopped farm with "farm backup --data %s farm.backup", `+
 			`move that folder away, and run "farm restore --paused --dir %[1]s farm.backup"`, c.opt.Dir)
-		return fmt.Errorf("node %s ended: %w%s\n%s", c.nodes[i].ID, bug.ErrExit, c.logTail(i), remedy)
+		return fmt.Errorf("node %s ended: %w%s\n%s", c.nodes[i].ID, problem.ErrBugExit, c.logTail(i), remedy)
 	}
 	if status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signal() == syscall.SIGKILL {
 		// The node had no chance to log anything about its end.
@@ -562,7 +561,7 @@ func (c *Cluster) Resume(i int) error { return c.process(i).signal(syscall.SIGCO
 
 // WaitUnused waits until no other process uses the farm. New users must wait until Stop.
 func (c *Cluster) WaitUnused(ctx context.Context) error {
-	f, err := localdir.WaitLock(ctx, c.path("users"), filelock.Exclusive)
+	f, err := datafolder.WaitLock(ctx, c.path("users"), disk.ExclusiveLock)
 	if err != nil {
 		return err
 	}
@@ -606,8 +605,8 @@ func (c *Cluster) Stop() error {
 	}
 	c.ports.Release()
 	owned := keepOwner(c.opt.Dir)
-	localdir.Unlock(c.lock)
-	localdir.Unlock(c.users)
+	datafolder.Unlock(c.lock)
+	datafolder.Unlock(c.users)
 	return errors.Join(errors.Join(errs...), owned)
 }
 

@@ -24,8 +24,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"farm/internal/api"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/base/net/ports"
-	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
 	"farm/internal/testutil/tier"
 )
@@ -138,7 +138,7 @@ func TestLifeOfACluster(t *testing.T) {
 	if len(c.Nodes()) != 3 {
 		t.Fatalf("%d nodes", len(c.Nodes()))
 	}
-	var r localdir.Running
+	var r datafolder.Running
 	if err := readJSON(filepath.Join(dir, "cluster.json"), &r); err != nil || !slices.Equal(r.Addrs, c.Addrs()) || len(r.PIDs) != 3 || !alive(r.PIDs[2]) {
 		t.Errorf("cluster.json: %+v, %v", r, err)
 	}
@@ -182,7 +182,7 @@ func TestKillRestartPause(t *testing.T) {
 	if err := c.Restart(t.Context(), 1); err != nil || c.PID(1) == pid || !alive(c.PID(1)) {
 		t.Errorf("restart: %v", err)
 	}
-	var r localdir.Running
+	var r datafolder.Running
 	readJSON(c.path("cluster.json"), &r)
 	if r.PIDs[1] != c.PID(1) {
 		t.Error("cluster.json has the old process")
@@ -392,7 +392,7 @@ func TestAttach(t *testing.T) {
 // A farm whose process was killed leaves cluster.json behind, but no lock.
 func TestAttachAfterAKill(t *testing.T) {
 	dir := t.TempDir()
-	for name, v := range map[string]any{"lock": "", "cluster.json": localdir.Running{Addrs: []string{"127.0.0.1:1"}}} {
+	for name, v := range map[string]any{"lock": "", "cluster.json": datafolder.Running{Addrs: []string{"127.0.0.1:1"}}} {
 		if err := writeJSON(filepath.Join(dir, name), v); err != nil {
 			t.Fatal(err)
 		}

@@ -21,7 +21,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/api"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"

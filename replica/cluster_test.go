@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/api"
+	"farm/internal/base/failpoint"
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/base/sys/failpoint"
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"

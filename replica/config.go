@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/internal/work/resources/offer"
 	"farm/internal/worker"
@@ -54,7 +54,7 @@ type Config struct {
 	// RefuseOpen keeps a node without Token from founding a farm. It can still join an open farm, or continue one.
 	RefuseOpen bool
 	// Labels are the labels of the node's worker. Tasks that need a label run only on workers
-	// that have it. Package label defines which labels are valid.
+	// that have it. kinds.CheckLabel defines which labels are valid.
 	Labels map[string]string
 	// Allow lets the node's worker run programs and commands. They cannot reach Data and the key of HTTP.
 	Allow    worker.Allowance
@@ -132,7 +132,7 @@ func (c *Config) Validate() error {
 		return bad("%v", err)
 	}
 	for k, v := range c.Labels {
-		if err := label.Check(k, v); err != nil {
+		if err := kinds.CheckLabel(k, v); err != nil {
 			return bad("%v", err)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/agent/leaderstream/uplink"
 	"farm/internal/base/net/hosts"
-	"farm/internal/base/net/pace"
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"
 	"farm/replica/internal/peers"
@@ -75,7 +75,7 @@ func TestSlowAndSilentConnectionOutlastsTheLongestLease(t *testing.T) {
 		began := time.Now()
 		c.must(conn.SetReadDeadline(began.Add(2 * time.Minute)))
 		_, err = io.Copy(io.Discard, conn)
-		if stayed := time.Since(began); stayed <= pace.MaxFactor*LeaseTime || errors.Is(err, os.ErrDeadlineExceeded) {
+		if stayed := time.Since(began); stayed <= leaderstream.MaxPace*LeaseTime || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("the connection has stayed for %v: %v", stayed, err)
 		}
 	})

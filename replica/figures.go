@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"farm/internal/api"
+	"farm/internal/work/problem"
 	"farm/internal/work/resources/offer"
-	"farm/internal/work/trouble"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/monitor"
@@ -45,7 +45,7 @@ func (n *figures) collect(s monitor.Scrape) {
 		s.Farm(n.store.FSM.View, n.store.Clock.LogTime())
 		n.collectMembers(s)
 		s.Gauge("farm_lost_chunks", "Chunks of which no node has an intact copy; 0 while a node does not answer.", float64(n.service.Problems.LostChunks.Load()))
-		for _, kind := range trouble.Kinds {
+		for _, kind := range problem.Kinds {
 			s.Gauge("farm_problems", "Problems that farm status lists.", float64(n.service.Problems.Count(kind)), "kind", string(kind))
 		}
 	}

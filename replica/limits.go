@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/work/resources/offer"
 )
 

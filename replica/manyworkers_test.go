@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
-	"farm/internal/base/net/pace"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
 )
@@ -46,7 +46,7 @@ func TestManyWorkersSlowTheSignsOfLife(t *testing.T) {
 		if w, s := next(first).GetWelcome(), members(); w.GetBeat() != int64(BeatTime) || s.AskAfter != int64(time.Second) {
 			t.Errorf("with few workers: %v, %v", w, s)
 		}
-		attachMany(testContext(t), t, n, pace.Few+50, "further")
+		attachMany(testContext(t), t, n, leaderstream.FewWorkers+50, "further")
 		if p := next(first).GetPace(); p.GetBeat() != int64(2*BeatTime) || p.GetLease() != int64(2*LeaseTime) {
 			t.Errorf("with many workers: %v", p)
 		}

@@ -16,15 +16,15 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
+	"farm/internal/base/clock"
 	"farm/internal/base/net/hosts"
-	"farm/internal/base/net/pace"
 	"farm/internal/base/net/slowlink"
-	"farm/internal/base/sys/clock"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/base/text"
 	"farm/internal/credential"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/worker"
 	"farm/replica/internal/background"
 	"farm/replica/internal/backups"
@@ -189,7 +189,7 @@ const readBuffer = 4 << 10
 
 // pingTimeout is the time that a silent caller has to answer a ping of gRPC. It is the longest lease, so that
 // the lease alone decides when a worker is lost.
-const pingTimeout = pace.MaxFactor * LeaseTime
+const pingTimeout = leaderstream.MaxPace * LeaseTime
 
 func (n *Node) serve() {
 	codec := route.LimitCalls(text.NewCodec(text.Repair))
@@ -249,7 +249,7 @@ func (n *Node) startWorker() error {
 	var err error
 	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
 		CPUs: n.cfg.CPUs, Memory: n.cfg.Memory, LimitsMemory: !n.cfg.hasDefaultMemory, Resources: n.cfg.Resources, Allow: n.cfg.allowance(),
-		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
+		Has: kinds.LabelCapabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
 		Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/tier"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -88,7 +88,7 @@ func TestStoppedWorkIsAProblem(t *testing.T) {
 	for _, n := range c.nodes { // each node has first seen the job a minute ago
 		eventually(t, "an old job", func() (old bool) {
 			n.store.FSM.View(func(s *scheduler.State) {
-				w, then := &n.service.Problems, s.Clock-int64(trouble.MaxJobIdle)
+				w, then := &n.service.Problems, s.Clock-int64(problem.MaxJobIdle)
 				w.IdleJobs(&scheduler.State{}, nil, then) // forgets the job
 				idle := w.IdleJobs(s, nil, then)
 				old = len(idle) == 1 && idle[0].For == 0

@@ -20,7 +20,7 @@ import (
 	"farm/internal/agent/leaderstream/uplink"
 	"farm/internal/api"
 	"farm/internal/base/net/slowlink/slowlinktest"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/chunk"
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/internal/testutil/tier"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -107,7 +107,7 @@ func testGroupWaitsForMessages(x teller) {
 func testBlockedMessages(x teller) {
 	x.group("b0", "b1")
 	var told string
-	ctx := remark.To(x.ctx, func(text string) {
+	ctx := warning.To(x.ctx, func(text string) {
 		told = text
 		if strings.Contains(text, "farm.Wait") {
 			x.exec("b1", "d = -1", "")
@@ -278,7 +278,7 @@ func testUndoKeepsMessages(x teller) {
 		x.t.Fatal("the step has succeeded")
 	}
 	var told string
-	_, err := v.Undo(remark.To(x.ctx, func(text string) { told += text }), "order")
+	_, err := v.Undo(warning.To(x.ctx, func(text string) { told += text }), "order")
 	x.must(err)
 	if !strings.Contains(told, "1 removed, and 1 kept") {
 		x.t.Errorf("the undo says %q", told)

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/testutil/tier"
 	"farm/internal/work/resources/offer"
 	"farm/replica/internal/background"

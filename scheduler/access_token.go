@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
-	"farm/internal/work/tokenid"
+	"farm/internal/work/names"
 )
 
 // Limits of tokens.
@@ -55,7 +55,7 @@ type Grant struct {
 }
 
 // TokenID returns the public ID of a token, such as "alice.3f9a12c4".
-func TokenID(name string, key Fingerprint) string { return tokenid.Of(name, key) }
+func TokenID(name string, key Fingerprint) string { return names.TokenID(name, key) }
 
 // CreateToken creates a token.
 type CreateToken struct {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"farm/internal/base/wire"
-	"farm/internal/work/tokenid"
+	"farm/internal/work/names"
 )
 
 // Stage is the progress of a farm from open to secured. It never decreases.
@@ -60,7 +60,7 @@ type Secure struct {
 }
 
 // FirstToken is the name of the token that Secure creates.
-const FirstToken = tokenid.FirstName
+const FirstToken = names.FirstToken
 
 // Rotate replaces the authority by one that it has signed.
 type Rotate struct {

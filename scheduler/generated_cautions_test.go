@@ -3,8 +3,8 @@ package scheduler_test
 import (
 	"slices"
 
-	"farm/internal/work/caution"
 	"farm/internal/work/source"
+	"farm/internal/work/warning/caution"
 	. "farm/scheduler"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/replica/apiconv"
 	. "farm/scheduler"
 )
@@ -110,16 +110,16 @@ func (h *history) problems() []*api.Problem {
 	if err != nil {
 		h.abort(inconsistent, "%v", err)
 	}
-	f := trouble.Facts{Now: overview.Time, Status: &api.Status{Level: h.s.Level}, Overview: overview}
+	f := problem.Facts{Now: overview.Time, Status: &api.Status{Level: h.s.Level}, Overview: overview}
 	f.Loops = apiconv.OperationOf(&api.Call{Op: &api.Call_ListLoops{}}).Reply(h.s).GetLoops().GetLoops()
 	// The status also reports a loop that stands still for no known reason. That is a fault all the same.
 	f.Loops = slices.DeleteFunc(f.Loops, func(l *api.Step) bool { return strings.Contains(l.Problem, "no task") })
 	for _, j := range h.s.OpenJobs() {
 		if (!j.Sealed || j.Resuming) && j.Succeeded+j.Failed == j.Total {
-			f.IdleJobs = append(f.IdleJobs, trouble.IdleJob{ID: j.ID, For: trouble.MaxJobIdle})
+			f.IdleJobs = append(f.IdleJobs, problem.IdleJob{ID: j.ID, For: problem.MaxJobIdle})
 		}
 	}
-	return trouble.Find(f)
+	return problem.Find(f)
 }
 
 // solveProblems gives up the work that the status names, and reports whether there was any.
@@ -135,14 +135,14 @@ func (h *history) solveProblems() (solved bool) {
 }
 
 func (h *history) remedies(p *api.Problem) (list []Command) {
-	switch trouble.Kind(p.Kind) {
-	case trouble.Stuck, trouble.Waiting:
+	switch problem.Kind(p.Kind) {
+	case problem.Stuck, problem.Waiting:
 		return []Command{&Cancel{ID: p.Task}}
-	case trouble.Job:
+	case problem.Job:
 		return []Command{&CancelJob{ID: p.Subject}}
-	case trouble.Loop:
+	case problem.Loop:
 		return []Command{&ChangeStep{ID: p.Subject, Change: RemoveStep}}
-	case trouble.Failed:
+	case problem.Failed:
 		owed := h.search(&api.SearchTasks{List: &api.ListTasks{State: "cancelled"}, Source: "reply"})
 		for _, id := range slices.Concat(h.inState("unheard"), h.inState("unconfirmed"), owed) {
 			list = append(list, &RemoveTask{ID: id})

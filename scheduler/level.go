@@ -248,7 +248,7 @@ const (
 	// storedHistory is the level from which earlier outcomes and long causes have records of their own, see task_history.go.
 	storedHistory = 7
 	// OwnAllocations is the level from which a worker of "farm worker --slurm" meets the label of each job with its options. So
-	// a job can have a label of its own. See label.Allocation.
+	// a job can have a label of its own. See kinds.AllocationLabel.
 	OwnAllocations = 7
 	// CountedMemory is the level from which the account of memory can have a limit, and from which a farm can have
 	// MaxNamespaces. See memory.go.
@@ -259,7 +259,7 @@ const (
 	// thriftyAllocations is the level from which a returned task looks for a worker with more time than it has needed, and from which
 	// machinePause applies. See task_needed.go and task_allocation.go.
 	thriftyAllocations = 7
-	// smallerStays is the level from which moving.StayingBytes applies. See namespace_holder.go.
+	// smallerStays is the level from which resources.StayingBytes applies. See namespace_holder.go.
 	smallerStays = 7
 	// Deployments is the level from which a program can be deployed, and from which a method can remove its namespace. See
 	// deployment.go and task_messages.go.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 )
 
 // newTwoServices returns a farm of level 8 with the deployments acct-* and cart-*.

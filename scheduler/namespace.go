@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/base/wire"
-	"farm/internal/work/moving"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/sorted"
 )
 
@@ -46,7 +46,7 @@ type namespaceStore struct {
 
 func newNamespaceStore(rec Records, chunks *chunkStore) namespaceStore {
 	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}, largeOn: map[holderKey]int64{},
-		largeBytes: moving.LargeBytes, usage: newNamespaceUsage()}
+		largeBytes: resources.CostlyMoveBytes, usage: newNamespaceUsage()}
 }
 
 // NamespaceRecord is a durable dictionary of items. Its tasks change it one at a time.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"farm/internal/work/kinds"
-	"farm/internal/work/moving"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/placement"
 )
 
@@ -96,15 +96,15 @@ func (d *namespaceStore) spreadingPays(n *NamespaceRecord, o placement.Pool, fro
 	crowded := fromLarge > fromSlots
 	spreads := (toLarge+1)*fromSlots < fromLarge*toSlots
 	wait := from.averageIn(o) * int64(from.place.LoadIn(o)) / fromSlots
-	return crowded && spreads && wait >= moving.Cost(int64(n.Bytes))/repayingSteps
+	return crowded && spreads && wait >= resources.MoveCost(int64(n.Bytes))/repayingSteps
 }
 
 // adaptLarge sets the size from which namespaces are large at a feature level, and counts them again if that size changes.
 func (d *namespaceStore) adaptLarge(level uint64) {
-	if level < smallerStays || d.largeBytes == moving.StayingBytes {
+	if level < smallerStays || d.largeBytes == resources.StayingBytes {
 		return
 	}
-	d.largeBytes = moving.StayingBytes
+	d.largeBytes = resources.StayingBytes
 	var large []string
 	for name, n := range d.byName { // sorted below
 		if n.Bytes >= d.largeBytes {

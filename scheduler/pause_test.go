@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 )
 
 // restorePaused restores the state of a scene with a pause, a day later, and connects a worker.

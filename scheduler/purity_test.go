@@ -19,7 +19,7 @@ import (
 )
 
 // allowedImports are the packages with which all replicas compute the same.
-var allowedImports = []string{"bytes", "cmp", "encoding/binary", "errors", "fmt", "iter", "math", "math/bits", "slices", "sort", "strconv", "strings", "farm/internal/chunk", "farm/internal/work/kinds", "farm/internal/work/source", "farm/internal/work/tokenid", "farm/internal/work/waiting", "farm/internal/work/moving", "farm/internal/work/names", "farm/internal/work/group", "farm/internal/work/caution", "farm/internal/work/resources", "farm/internal/base/text/unicode15", "farm/internal/base/wire", "google.golang.org/protobuf/encoding/protowire"}
+var allowedImports = []string{"bytes", "cmp", "encoding/binary", "errors", "fmt", "iter", "math", "math/bits", "slices", "sort", "strconv", "strings", "farm/internal/chunk", "farm/internal/work/kinds", "farm/internal/work/source", "farm/internal/work/warning/waiting", "farm/internal/work/names", "farm/internal/work/group", "farm/internal/work/warning/caution", "farm/internal/work/resources", "farm/internal/base/text/unicode15", "farm/internal/base/wire", "google.golang.org/protobuf/encoding/protowire"}
 
 // partPrefix begins the paths of the packages below this one, which TestPurity checks too.
 const partPrefix = "farm/scheduler/internal/"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"farm/internal/work/resources"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/scheduler/internal/placement"
 )
 

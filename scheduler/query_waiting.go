@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"farm/internal/work/source"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/scheduler/internal/placement"
 )
 

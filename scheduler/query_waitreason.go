@@ -3,7 +3,7 @@ package scheduler
 import (
 	"cmp"
 
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/scheduler/internal/placement"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 )
 
 var panics = Complete{Status: Failure, Cause: panicked}

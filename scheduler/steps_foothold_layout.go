@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"farm/internal/work/moving"
+	"farm/internal/work/resources"
 	"farm/scheduler/internal/placement"
 )
 
@@ -64,7 +64,7 @@ func (d *division) gainsFromLayout() bool {
 
 // spreadDelay returns the age from which the stretch of a loop ends for a better layout.
 func (f *footholds) spreadDelay(x *stepRecord) int64 {
-	return max(spreadAfter, repayingFactor*moving.Cost(f.largeBytes(x)/int64(len(x.group))))
+	return max(spreadAfter, repayingFactor*resources.MoveCost(f.largeBytes(x)/int64(len(x.group))))
 }
 
 // largeBytes returns the size of the large members of a loop.
@@ -116,7 +116,7 @@ func (f *footholds) layOut(d *division, at moment) {
 // move only if the last round has sent messages, and enough rounds are left.
 func (f *footholds) blocksRepayMoves(x *stepRecord, workers int) bool {
 	bytes := f.largeBytes(x)
-	rounds := repayingFactor * moving.Cost(bytes/int64(workers)) / max(x.stretch.pace.round, 1)
+	rounds := repayingFactor * resources.MoveCost(bytes/int64(workers)) / max(x.stretch.pace.round, 1)
 	return bytes == 0 || (x.wave > 0 && uint64(rounds) <= x.rounds-x.done)
 }
 

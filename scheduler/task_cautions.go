@@ -1,8 +1,8 @@
 package scheduler
 
 import (
-	"farm/internal/work/caution"
 	"farm/internal/work/source"
+	"farm/internal/work/warning/caution"
 )
 
 // farm knows the history of a task, but not whether its work is still wanted. So it advises no

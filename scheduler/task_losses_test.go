@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 )
 
 func newestState() *State {

@@ -3,18 +3,18 @@ package scheduler
 import (
 	"testing"
 
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 )
 
 func TestOnlySharedAllocationsServeAnotherJob(t *testing.T) {
 	s := newReuseScene(t, OwnAllocations-1)
-	for name, value := range map[string]string{"of-another-job": label.ForJob("a", "2"), "other-options": "b", "shared": "a"} {
+	for name, value := range map[string]string{"of-another-job": kinds.AllocationOfJob("a", "2"), "other-options": "b", "shared": "a"} {
 		s.want(OK, "", &WorkerUp{Worker: name, Incarnation: 1, Slots: 4, Has: []string{allocationNeed + value}})
 	}
 	var ids []string
 	submit := func(id string) {
 		ids = append(ids, id)
-		s.want(OK, s.alice, &Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: []string{allocationNeed + label.ForJob("a", "1")}}})
+		s.want(OK, s.alice, &Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: []string{allocationNeed + kinds.AllocationOfJob("a", "1")}}})
 	}
 	wantWorker := func(want string) {
 		t.Helper()

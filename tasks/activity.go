@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 )
 
 // NamespaceActivity has the tasks that concern a namespace, as far as the token applies to them. Each list has only its first ten
@@ -103,7 +103,7 @@ func (n *Namespace) remarkOnImport(ctx context.Context) {
 }
 
 func tellOrWarn(ctx context.Context, format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !remark.Tell(ctx, text) {
+	if text := fmt.Sprintf(format, args...); !warning.Tell(ctx, text) {
 		warnOnce(text)
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/awaited"
-	"farm/internal/work/caution"
 	"farm/internal/work/kinds"
-	"farm/internal/work/remark"
 	"farm/internal/work/source"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
+	"farm/internal/work/warning/caution"
 )
 
 // These values for Filter.State select a part of the failed tasks, and are never the state of a task. Neither selects a
@@ -62,12 +62,12 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 			return goesOn
 		})
 		if timers > 0 {
-			remark.Tell(ctx, fmt.Sprintf("timers of objects (%d) keep their start times", timers))
+			warning.Tell(ctx, fmt.Sprintf("timers of objects (%d) keep their start times", timers))
 		}
 		switch {
 		case plan.leftOut.Tasks == 0 || !goesOn:
 		case f.WithoutCautions:
-			remark.Tell(ctx, "left out "+plan.leftOut.String())
+			warning.Tell(ctx, "left out "+plan.leftOut.String())
 		default:
 			yield("", &cautionError{plan.leftOut})
 		}
@@ -90,7 +90,7 @@ func (c *Client) Detach(ctx context.Context, id string) error {
 
 // markDetached says in a request that does not wait whether an interface of farm will wait for the task.
 func markDetached(ctx context.Context, msg *api.Submit) {
-	msg.Awaited, msg.ReportsWaits = awaited.In(ctx), true
+	msg.Awaited, msg.ReportsWaits = taskopts.IsAwaited(ctx), true
 	msg.Detached = kinds.ReceiverOf(msg.Work.Call) != "" && !msg.Awaited
 }
 

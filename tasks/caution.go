@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/caution"
-	"farm/internal/work/remark"
 	"farm/internal/work/source"
+	"farm/internal/work/warning"
+	"farm/internal/work/warning/caution"
 )
 
 // searchWithoutCautions answers a search for Filter.WithoutCautions. Cautions change with the time
@@ -107,9 +107,9 @@ func remarkOnCautions(ctx context.Context, before *api.Task) {
 		case caution.Refused: // the retry has worked, so only a selection would have been refused
 		case caution.Early:
 			start := unixTime(before.UnusedStart).UTC().Format(time.RFC3339)
-			remark.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", before.Id, start))
+			warning.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", before.Id, start))
 		default:
-			remark.Tell(ctx, fmt.Sprintf("task %s runs again, although %s", before.Id, caution.Text(code, caution.Details{KeySince: before.GetCautions().GetKeySince()})))
+			warning.Tell(ctx, fmt.Sprintf("task %s runs again, although %s", before.Id, caution.Text(code, caution.Details{KeySince: before.GetCautions().GetKeySince()})))
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
-	"farm/internal/work/caution"
+	"farm/internal/work/warning/caution"
 )
 
 func TestRetryAllLeavesOutCautions(t *testing.T) {

@@ -7,12 +7,12 @@ import (
 
 	"farm/internal/agent"
 	"farm/internal/api"
-	"farm/internal/value/checkpoint"
+	"farm/internal/value"
 	"farm/tasks/internal/conn"
 )
 
 // MaxCheckpoint is the greatest size of an encoded checkpoint, in bytes.
-const MaxCheckpoint = checkpoint.MaxBytes
+const MaxCheckpoint = value.MaxCheckpointBytes
 
 // SaveCheckpoint stores v, or the variable to which it points, as the progress of the task. It returns when a
 // majority of the nodes has the checkpoint on disk. Later attempts read it with LoadCheckpoint, on any worker.
@@ -34,8 +34,8 @@ func (a *Attempt) SaveCheckpoint(ctx context.Context, v any) error {
 		return fmt.Errorf("save checkpoint: %w: the attempt does not belong to a worker", ErrClosed)
 	}
 	a.Beat()
-	data, err := checkpoint.Encode(v)
-	if errors.Is(err, checkpoint.ErrTooLarge) {
+	data, err := value.EncodeCheckpoint(v)
+	if errors.Is(err, value.ErrCheckpointTooLarge) {
 		return fmt.Errorf("save checkpoint: %w: %w", ErrLimit, err)
 	}
 	if err == nil {
@@ -57,7 +57,7 @@ func (a *Attempt) SaveCheckpoint(ctx context.Context, v any) error {
 // The variable must have the type that was saved. Fields that the type has gained since then are zero. For
 // any other difference the error is ErrInvalid, and the variable is unchanged.
 func (a *Attempt) LoadCheckpoint(ctx context.Context, v any) (found bool, err error) {
-	if err := checkpoint.CheckTarget(v); err != nil {
+	if err := value.CheckCheckpointTarget(v); err != nil {
 		return false, fmt.Errorf("load checkpoint: %w: %w", ErrInvalid, err)
 	}
 	l := a.live
@@ -72,7 +72,7 @@ func (a *Attempt) LoadCheckpoint(ctx context.Context, v any) (found bool, err er
 	case len(data) == 0:
 		return false, nil
 	}
-	if err := checkpoint.Decode(data, v); err != nil {
+	if err := value.DecodeCheckpoint(data, v); err != nil {
 		return false, fmt.Errorf("load checkpoint: %w: %w", ErrInvalid, err)
 	}
 	return true, nil

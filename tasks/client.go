@@ -13,8 +13,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/credential"
-	"farm/internal/work/awaited"
-	"farm/internal/work/engines"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
@@ -80,7 +79,7 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if o.Timeout == 0 {
 		o.Timeout = DefaultTimeout
 	}
-	engine, err := engines.OfClient(ctx)
+	engine, err := taskopts.EngineOfClient(ctx)
 	if err != nil {
 		return nil, conn.Invalid(err)
 	}
@@ -205,11 +204,11 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 		return nil, nil, err
 	}
 	markDetached(ctx, msg)
-	msg.Linger = int64(awaited.Linger(ctx))
+	msg.Linger = int64(taskopts.Linger(ctx))
 	r, err := c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
 	if err != nil {
 		if msg.Linger > 0 && ctx.Err() != nil { // the task may exist
-			awaited.Leave(ctx, msg.Id, t.Call, c.Detach)
+			taskopts.LeaveTask(ctx, msg.Id, t.Call, c.Detach)
 		}
 		return nil, nil, fmt.Errorf("submit %s: %w", t.ID, err)
 	}
@@ -271,7 +270,7 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 	}
 	r, err := c.doTask(ctx, &t, msg, conn.SubmitCall(ctx, msg))
 	if err != nil && ctx.Err() != nil {
-		go awaited.Leave(ctx, msg.Id, t.Call, c.Detach)
+		go taskopts.LeaveTask(ctx, msg.Id, t.Call, c.Detach)
 	}
 	if err == nil {
 		err = checkKeyOwner(msg, r.GetTask())

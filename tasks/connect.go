@@ -8,9 +8,9 @@ import (
 	"os"
 	"strings"
 
-	"farm/internal/base/sys/localdir"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/credential"
-	"farm/internal/work/engines"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/conn"
 )
 
@@ -30,10 +30,10 @@ func Connect(ctx context.Context) (*Client, error) { return Options{}.Connect(ct
 
 // Connect is like the function [Connect], with these options.
 func (o Options) Connect(ctx context.Context) (*Client, error) {
-	if _, err := engines.FromEnvironment(); err != nil { // before the wait for a local farm
+	if _, err := taskopts.EngineFromEnvironment(); err != nil { // before the wait for a local farm
 		return nil, conn.Invalid(err)
 	}
-	ctx = engines.Following(ctx)
+	ctx = taskopts.FollowingEngine(ctx)
 	if addrs := credential.OrLogin(os.Getenv("FARM_ADDR")); addrs != "" {
 		return o.Dial(ctx, strings.Split(addrs, ",")...)
 	}
@@ -42,7 +42,7 @@ func (o Options) Connect(ctx context.Context) (*Client, error) {
 		return nil, err
 	}
 	// A service must not keep the claim, because a command that has started the farm would wait for it.
-	defer localdir.Unlock(claim)
+	defer datafolder.Unlock(claim)
 	c, err := o.Dial(ctx, local.Addrs...)
 	if own, _ := os.Hostname(); err != nil && local.Host != "" && local.Host != own {
 		return nil, fmt.Errorf("the farm of this folder runs on the machine %s, so use it from there: %w", local.Host, err)
@@ -50,18 +50,18 @@ func (o Options) Connect(ctx context.Context) (*Client, error) {
 	return c, err
 }
 
-// attachLocal is localdir.Attach for the local farm, with the timeout and the errors of Dial.
-func (o Options) attachLocal(ctx context.Context) (*localdir.Running, *os.File, error) {
+// attachLocal is datafolder.Attach for the local farm, with the timeout and the errors of Dial.
+func (o Options) attachLocal(ctx context.Context) (*datafolder.Running, *os.File, error) {
 	limited, cancel := context.WithTimeout(ctx, cmp.Or(o.Timeout, DefaultTimeout))
 	defer cancel()
-	dir, found := localdir.Find()
-	local, claim, err := localdir.Attach(limited, dir)
+	dir, found := datafolder.FindLocal()
+	local, claim, err := datafolder.Attach(limited, dir)
 	switch {
 	case err == nil:
 		return local, claim, nil
 	case !found:
 		return nil, nil, fmt.Errorf(`%w: %w: start "farm dev", or set FARM_ADDR`, ErrUnavailable, err)
-	case errors.Is(err, localdir.ErrNotRunning):
+	case errors.Is(err, datafolder.ErrNotRunning):
 		err = fmt.Errorf(`%w: start it with "farm dev --dir %s", or set FARM_ADDR`, ErrUnavailable, dir)
 	case ctx.Err() != nil:
 		err = conn.ContextError(ctx)

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/filelock"
-	"farm/internal/base/sys/localdir"
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/datafolder"
 	"farm/tasks/internal/fake"
 )
 
@@ -28,11 +28,11 @@ func TestConnectFindsTheFarmOfTheCommand(t *testing.T) {
 	}
 	defer local.Stop()
 	defer named.Stop()
-	lock, err := localdir.Lock(".farm/lock", filelock.Exclusive)
+	lock, err := datafolder.Lock(".farm/lock", disk.ExclusiveLock)
 	if err := errors.Join(err, os.WriteFile(".farm/cluster.json", fmt.Appendf(nil, `{"addrs":[%q]}`, local.Addr), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	defer localdir.Unlock(lock)
+	defer datafolder.Unlock(lock)
 	t.Chdir("below")
 	for variable, want := range map[string]string{"": local.Addr, named.Addr + ", ": named.Addr} {
 		t.Setenv("FARM_ADDR", variable)
@@ -63,11 +63,11 @@ func TestConnectExplainsALocalFarmThatItCannotUse(t *testing.T) {
 	}
 	expect(t.Context(), ErrUnavailable, "farm dev --dir .farm")
 
-	lock, err := localdir.Lock(".farm/lock", filelock.Exclusive)
+	lock, err := datafolder.Lock(".farm/lock", disk.ExclusiveLock)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer localdir.Unlock(lock)
+	defer datafolder.Unlock(lock)
 	expect(t.Context(), ErrUnavailable, "still starting")
 	expired, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/record"
@@ -62,7 +62,7 @@ var (
 // ReplayError is the refusal of a script that starts again, and that would not end as it does in an
 // empty farm: other work has changed its variables, or a command has other code under its old ID. It
 // matches ErrConflict. Its text names the cause and the ways on, and its fields have them too.
-type ReplayError = rerun.Error
+type ReplayError = warning.RerunError
 
 // TaskError is the reason why a task failed or was cancelled. errors.Is matches it with
 // ErrCancelled, ErrSkipped, ErrConflict, ErrLimit, ErrNotFound, ErrInvalid or ErrDenied if Kind is the

@@ -7,7 +7,6 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
 	"farm/internal/work/taskopts"
 )
 
@@ -62,7 +61,7 @@ func (f *Filter) wire() (*api.ListTasks, error) {
 	if err := o.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, By: f.By, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: label.Capabilities(f.Labels)}
+	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, By: f.By, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: kinds.LabelCapabilities(f.Labels)}
 	if f.Handler != "" {
 		q.Needs = append(q.Needs, kinds.HandlerPrefix+f.Handler)
 	}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"farm/internal/base/text"
 	"farm/internal/work/names"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/job/record"
 )
 
@@ -22,7 +22,7 @@ func (j *Job) FoldError() error {
 	if j.Disturbed == "" {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", ErrConflict, text.WithRerunWarning(j.Disturbed))
+	return fmt.Errorf("%w: %s", ErrConflict, warning.WithRerunWarning(j.Disturbed))
 }
 
 // foldUse describes how a map has used the namespace of its fold.
@@ -78,7 +78,7 @@ func (c *Client) checkFoldAlone(ctx context.Context, stored record.Job, more boo
 		if same, err := c.sameFold(ctx, own, other); err != nil {
 			return err
 		} else if same {
-			return fmt.Errorf("%w: %s", ErrConflict, text.WithRerunWarning(text.DisturbedFold(job.ID, j.ID, own.begin.Namespace)))
+			return fmt.Errorf("%w: %s", ErrConflict, warning.WithRerunWarning(warning.DisturbedFold(job.ID, j.ID, own.begin.Namespace)))
 		}
 	}
 	return err

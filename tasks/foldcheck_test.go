@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/base/text"
+	"farm/internal/work/warning"
 )
 
 func TestFoldErrorWarnsOfRepeatedInputs(t *testing.T) {
-	job := &Job{Disturbed: text.DisturbedFold("a", "b", "sums")}
+	job := &Job{Disturbed: warning.DisturbedFold("a", "b", "sums")}
 	if err := job.FoldError(); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "runs all inputs again") {
 		t.Errorf("got %v", err)
 	}

@@ -13,7 +13,6 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/command/argv"
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
 	"farm/internal/work/taskopts"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
@@ -492,7 +491,7 @@ func newInfo(t *api.Task) *Info {
 	if t.GetReusedFrom() == "" { // otherwise the change belongs to the earlier job
 		i.ChangedFile = t.GetLeft().GetChangedCommon()
 	}
-	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
+	i.Labels, _ = kinds.SplitCapabilities(t.GetNeeds())
 	i.Handler = kinds.HandlerIn(t.GetNeeds())
 	if i.Queue != "" {
 		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)
@@ -820,7 +819,7 @@ func heldBackBy(s *Status) (ids []string) {
 }
 
 func newWorker(w *api.WorkerInfo) WorkerStatus {
-	labels, handlers := label.SplitCapabilities(w.Has)
+	labels, handlers := kinds.SplitCapabilities(w.Has)
 	owner, noSandbox := kinds.NoSandboxIn(w.Has)
 	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
 		Labels: labels, Handlers: handlers, Offers: newWorkerResources(w.Offers), Booked: newWorkerResources(w.Booked),

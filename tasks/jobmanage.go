@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 )
 
 // JobWait is the reason why a job waits. The zero value means that it does not, or that the farm cannot tell.

@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/straggler"
+	"farm/internal/work/warning"
 )
 
 // JobWorker is what one worker has done for a job, in all retries of the job. Folds and the tasks that other tasks have
@@ -34,7 +34,7 @@ type Straggler struct {
 
 // String returns a sentence that names the input, the worker and the times.
 func (s Straggler) String() string {
-	return straggler.Describe(s.First, s.Inputs, s.Input, s.Worker, s.Age, s.Typical)
+	return warning.DescribeStraggler(s.First, s.Inputs, s.Input, s.Worker, s.Age, s.Typical)
 }
 
 // Remedy returns a sentence that says what to do if the attempt hangs.
@@ -65,7 +65,7 @@ func newJobLists(j *api.Job) *jobLists {
 		l.workers = append(l.workers, JobWorker{w.Id, w.Done, w.Failures, time.Duration(w.Mean), w.Rests})
 	}
 	for _, s := range j.Stragglers {
-		remedy := straggler.Remedy(straggler.Options{Job: s.Job, Task: s.Task, Worker: s.Worker, Node: s.Node, Inputs: s.Inputs,
+		remedy := warning.StragglerRemedy(warning.Straggler{Job: s.Job, Task: s.Task, Worker: s.Worker, Node: s.Node, Inputs: s.Inputs,
 			Age: time.Duration(s.Age), WillYield: s.WillYield, CanSpeculate: s.CanSpeculate, FailedOn: s.FailedOn})
 		l.stragglers = append(l.stragglers, Straggler{s.Task, s.Worker, s.Node, s.First, s.Inputs, s.Input, time.Duration(s.Age), time.Duration(s.Typical), remedy})
 	}

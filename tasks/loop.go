@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/remark"
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 )
 
 // Loop describes a step that the farm repeats, see StepOptions.Rounds.
@@ -194,7 +193,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 		return nil, err
 	}
 	// A user who watches must read at once that the loop has not begun anew.
-	untold := slices.DeleteFunc(loopNotices(x), func(notice string) bool { return remark.Tell(ctx, notice) })
+	untold := slices.DeleteFunc(loopNotices(x), func(notice string) bool { return warning.Tell(ctx, notice) })
 	report := &StepReport{ID: t.ID, Notices: untold}
 	if !o.Detach {
 		x, err = v.c.awaitLoop(ctx, x, o.Watch)
@@ -227,7 +226,7 @@ func (c *Client) awaitCatchUp(ctx context.Context, id string) error {
 	if !catchesUp() {
 		return nil
 	}
-	remark.Tell(ctx, fmt.Sprintf(`loop %s first repeats the rounds before its failure; "farm task show %[1]s" has the progress`, id))
+	warning.Tell(ctx, fmt.Sprintf(`loop %s first repeats the rounds before its failure; "farm task show %[1]s" has the progress`, id))
 	for began := time.Now(); catchesUp(); {
 		pause(ctx, began)
 	}
@@ -293,7 +292,7 @@ func loopNotices(x *api.Step) []string {
 		return nil
 	}
 	const text = "loop %s has already ended after round %d on %s, so it is skipped, and does not run again"
-	return []string{fmt.Sprintf(text, x.Id, x.Done, rerun.Date(unixTime(cmp.Or(x.RanAt, x.Active))))}
+	return []string{fmt.Sprintf(text, x.Id, x.Done, warning.Date(unixTime(cmp.Or(x.RanAt, x.Active))))}
 }
 
 // deliverRound passes on the parts of the last round of a loop that has succeeded, or its failed parts.
@@ -328,7 +327,7 @@ func (c *Client) deliverRound(ctx context.Context, x *api.Step, isResumed bool, 
 		p.decided = true
 	})
 	if isPartial := len(gone) > 0 && hasOutput; isPartial && !isResumed {
-		return fmt.Errorf("%w: farm no longer keeps the last results of loop %s in %s", ErrNotFound, x.Id, rerun.Some(gone))
+		return fmt.Errorf("%w: farm no longer keeps the last results of loop %s in %s", ErrNotFound, x.Id, warning.SomeNames(gone))
 	}
 	return err
 }

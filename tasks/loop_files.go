@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"farm/internal/api"
-	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/job/deliver"
 )
 
@@ -94,7 +94,7 @@ func (f *LoopFiles) Save(ctx context.Context) error {
 	if f.gaveWayRound == 0 {
 		return f.conflict
 	}
-	return fmt.Errorf("%w: %s", ErrNotFound, text.FilesGaveWay(f.id, f.gaveWayRound))
+	return fmt.Errorf("%w: %s", ErrNotFound, warning.FilesGaveWay(f.id, f.gaveWayRound))
 }
 
 func (f *LoopFiles) savePages(ctx context.Context) error {

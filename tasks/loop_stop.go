@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/awaited"
-	"farm/internal/work/remark"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 )
 
 // Whoever stops a loop wants to read its namespaces next, so a command waits until the loop has stored
@@ -46,10 +46,10 @@ func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
 	x = r.GetStep()
 	if isSameRound := q.CutRound > 0 && x.GetRunningRound() >= q.CutRound; isSameRound && x.Stopping && !x.Cutting {
 		const text = `the farm cannot end the round of loop %s before all its nodes are upgraded: cancel its tasks with "farm task cancel --ns"`
-		remark.Tell(ctx, fmt.Sprintf(text, id))
+		warning.Tell(ctx, fmt.Sprintf(text, id))
 		return newLoop(x), nil
 	}
-	if awaited.AwaitsStop(ctx) {
+	if taskopts.AwaitsStop(ctx) {
 		x = c.awaitStop(ctx, x, nil)
 	}
 	return newLoop(x), nil
@@ -73,7 +73,7 @@ func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)
 	if err != nil {
 		return nil
 	}
-	if x.GetStoreEvery() > 0 && awaited.AwaitsStore(ctx) {
+	if x.GetStoreEvery() > 0 && taskopts.AwaitsStore(ctx) {
 		x, _ = c.awaitLoop(late, x, explainingStop(late, watch))
 		return x
 	}
@@ -116,7 +116,7 @@ func explainingStop(ctx context.Context, watch func(*Loop)) func(*Loop) {
 		}
 		if !isTold && time.Since(since) >= silentStopWait {
 			isTold = true
-			remark.Tell(ctx, fmt.Sprintf("waiting for round %d of loop %s; %s", round, l.ID, awaited.CutAdvice(l.ID)))
+			warning.Tell(ctx, fmt.Sprintf("waiting for round %d of loop %s; %s", round, l.ID, taskopts.CutAdvice(l.ID)))
 		}
 	}
 }

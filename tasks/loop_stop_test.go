@@ -9,8 +9,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
-	"farm/internal/work/awaited"
-	"farm/internal/work/remark"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/fake"
 )
 
@@ -30,14 +30,14 @@ func TestStopWaitsForAsLongAsTheRoundShouldTake(t *testing.T) {
 			node.opened.Store(&api.OpenStep{StoreEvery: int64(time.Minute)})
 			c := dialFake(t, Options{}, fake.Start(t, node.answer))
 			remarks := ""
-			l := stop(remark.To(t.Context(), func(text string) { remarks += text }), c)
+			l := stop(warning.To(t.Context(), func(text string) { remarks += text }), c)
 			if l.State != row.want || strings.Contains(remarks, "farm task cancel heat") != row.namesCut {
 				t.Errorf("%s: got %+v after the remarks %q, want a loop that is %s", name, l, remarks, row.want)
 			}
 		}
 		faketime.Test(t, func(t *testing.T) {
 			check(t, func(ctx context.Context, c *Client) *Loop {
-				l, err := c.StopLoop(awaited.UntilStopped(ctx), "heat")
+				l, err := c.StopLoop(taskopts.UntilStopped(ctx), "heat")
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -67,7 +67,7 @@ func TestOnlyASecondStopCutsTheRound(t *testing.T) {
 		node := &storingNode{round: time.Hour}
 		c := dialFake(t, Options{}, fake.Start(t, node.answer))
 		remarks := ""
-		ctx := remark.To(t.Context(), func(text string) { remarks += text })
+		ctx := warning.To(t.Context(), func(text string) { remarks += text })
 		for _, want := range []uint64{0, 17} {
 			if _, err := c.StopLoop(ctx, "heat"); err != nil || node.cutRound.Load() != want {
 				t.Errorf("the stop cuts round %d with the error %v, want round %d", node.cutRound.Load(), err, want)

@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
-	"farm/internal/work/awaited"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/fake"
 )
 
@@ -72,7 +72,7 @@ func TestOwnerOfTheFarmWaitsForTheStoreWithoutALimit(t *testing.T) {
 		faketime.Test(t, func(t *testing.T) {
 			node := &storingNode{round: 2 * maxStopWait, store: 2 * maxStopWait}
 			c := dialFake(t, Options{}, fake.Start(t, node.answer))
-			ctx, cancel := context.WithTimeout(awaited.UntilStored(t.Context()), time.Second)
+			ctx, cancel := context.WithTimeout(taskopts.UntilStored(t.Context()), time.Second)
 			defer cancel()
 			o := StepOptions{Rounds: 99, StoreEvery: time.Minute, Cancel: true}
 			if errors.Is(end, context.Canceled) {

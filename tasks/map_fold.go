@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"farm/internal/work/awaited"
+	"farm/internal/work/taskopts"
 )
 
 // beginFold lets the farm execute the program in the fold's namespace, so that its variables have their initial
@@ -46,7 +46,7 @@ func (r *MapRun) resetFold(ctx context.Context, source string) error {
 	}
 	begin := Task{ID: beginID(r.ID), Namespace: s.FoldNamespace, Source: source, Engine: engine, Args: s.Args, Files: s.cellFiles(), Timeout: s.Timeout}
 	// The job reports a failure. Nobody may advise a retry, which could reset the total of a later job.
-	_, err := r.c.Submit(awaited.Context(ctx), begin)
+	_, err := r.c.Submit(taskopts.Awaited(ctx), begin)
 	return err
 }
 

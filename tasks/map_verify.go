@@ -4,9 +4,8 @@ import (
 	"context"
 
 	"farm/internal/api"
-	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
-	"farm/internal/work/straggler"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/job/check"
 )
 
@@ -28,7 +27,7 @@ func (f *Finding) Error() string { return f.Code + ": " + f.Message }
 
 // Unwrap returns the errors that a refusal matches.
 func (f *Finding) Unwrap() []error {
-	if finding.IsTaskError(f.Code) {
+	if warning.IsTaskError(f.Code) {
 		return []error{ErrInvalid, &TaskError{Kind: f.Code, Message: f.Message}}
 	}
 	return []error{ErrInvalid}
@@ -49,7 +48,7 @@ func (r *MapRun) Verify(ctx context.Context) (warnings []Finding, err error) {
 		warnings = append(warnings, newFinding(f))
 	}
 	if m.AsksToSpeculate() && kinds.AsksToWrite(m.Grants) {
-		warnings = append(warnings, Finding{Code: finding.NoSpeculation, Message: straggler.NoSecondAttempts})
+		warnings = append(warnings, Finding{Code: warning.NoSpeculation, Message: warning.NoSecondAttempts})
 	}
 	return warnings, r.explain(err)
 }

@@ -9,7 +9,6 @@ import (
 	"farm/internal/api"
 	"farm/internal/program/protocol"
 	"farm/internal/value"
-	"farm/internal/value/unsent"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/tasks/internal/cargo"
@@ -72,7 +71,7 @@ func encodeArguments(args []any) (*arguments, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: argument %d: %w", ErrLimit, i+1, err)
 		}
-		warnOnce(unsent.Warning("an argument", reflect.ValueOf(arg)))
+		warnOnce(value.UnsentWarning("an argument", reflect.ValueOf(arg)))
 		list, size = append(list, encoded), size+len(encoded)
 	}
 	switch {

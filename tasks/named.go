@@ -8,9 +8,7 @@ import (
 	"log/slog"
 
 	"farm/internal/api"
-	"farm/internal/work/remark"
-	"farm/internal/work/rerun"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 )
 
 // WithID returns a view for the setup of a program that may start again. Each variable that the view sets, as with
@@ -43,12 +41,12 @@ func (n *Namespace) nameChange(q *api.SetKey, x *sentValue) {
 // The caller must call tell after the last set, to print one notice for all of them. If ctx already
 // collects outcomes, tell does nothing, because the creator of ctx tells the user.
 func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell func()) {
-	if id == "" || rerun.SetsOf(ctx) != nil {
+	if id == "" || warning.NamedSetsOf(ctx) != nil {
 		return ctx, func() {}
 	}
-	sets := &rerun.Sets{ID: id, Variable: key}
+	sets := &warning.NamedSets{ID: id, Variable: key}
 	return sets.Gather(ctx), func() {
-		if notice := sets.Notice(); notice != "" && !remark.Tell(ctx, notice) {
+		if notice := sets.Notice(); notice != "" && !warning.Tell(ctx, notice) {
 			slog.Info("farm: " + notice) // a correct program must get no warning
 		}
 	}
@@ -59,8 +57,8 @@ func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey) error {
 	ctx, tell := gatherSets(ctx, n.id, q.Key)
 	defer tell()
 	t, err := n.change(ctx, "set "+q.Key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
-	switch sets := rerun.SetsOf(ctx); {
-	case wording.IsOtherChange(err):
+	switch sets := warning.NamedSetsOf(ctx); {
+	case warning.IsOtherChange(err):
 		return sets.Refuse(n.name, err, ErrConflict)
 	case t.GetRanAt() != 0:
 		sets.Skip(n.name, unixTime(t.RanAt))

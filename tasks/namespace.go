@@ -17,7 +17,7 @@ import (
 	"farm/internal/namespace/form"
 	"farm/internal/value"
 	"farm/internal/work/group"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 )
 
 // Namespace refers to a durable namespace. Creating a Namespace value makes no request; the first
@@ -235,7 +235,7 @@ func (n *Namespace) drop(ctx context.Context, withTimers bool) error {
 	if err := n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: q}}); err != nil {
 		return err
 	}
-	remark.Inquire(ctx, n.name, n.c.remarkOnFailedMessages)
+	warning.Inquire(ctx, n.name, n.c.remarkOnFailedMessages)
 	return nil
 }
 
@@ -464,7 +464,7 @@ func (n *Namespace) change(ctx context.Context, verb string, msg *api.Call) (*ap
 	r, err := n.sendChange(ctx, msg)
 	if err == nil {
 		isAskedFor := msg.GetDrop().GetCancel()
-		if notice := r.GetTask().GetNotice(); !remark.Tell(ctx, notice) && !isAskedFor {
+		if notice := r.GetTask().GetNotice(); !warning.Tell(ctx, notice) && !isAskedFor {
 			warnOnce(notice)
 		}
 		if !hasSucceeded(r) {

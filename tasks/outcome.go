@@ -13,7 +13,7 @@ import (
 	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 )
 
 // Limits of the report on an attempt. The farm accepts reports of this size.
@@ -145,7 +145,7 @@ func (o outcome) ending(a *assignment) api.Ending {
 func (o outcome) failure(a *assignment) *api.TaskError {
 	kind, message := "error", o.err.Error()
 	var p *panicError
-	var lacking product.Error
+	var lacking mapjob.InputError
 	switch {
 	case errors.Is(a.cause, ErrCancelled):
 		kind, message = "cancelled", "cancelled"

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"farm/internal/api"
-	"farm/internal/work/caution"
-	"farm/internal/work/remark"
 	"farm/internal/work/source"
+	"farm/internal/work/warning"
+	"farm/internal/work/warning/caution"
 	"farm/tasks/internal/conn"
 )
 
@@ -150,12 +150,12 @@ func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, err
 			}
 			return yield(id, err)
 		})
-		remark.Tell(ctx, removed.Removal())
+		warning.Tell(ctx, removed.Removal())
 		if removed[source.Job] > 0 {
 			remarkOnKeptFailures(ctx)
 		}
 		if replies > 0 {
-			remark.Tell(ctx, fmt.Sprintf("the removed tasks include replies (%d), for which their objects may now wait for ever", replies))
+			warning.Tell(ctx, fmt.Sprintf("the removed tasks include replies (%d), for which their objects may now wait for ever", replies))
 		}
 	}
 }

@@ -2,7 +2,7 @@ package tasks
 
 import (
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 )
 
 // Problem is a reason why work fails, has stopped or is about to stop. A token with patterns sees only the
@@ -21,7 +21,7 @@ type Problem struct {
 func newProblems(s *api.Status) (out []Problem) {
 	found := s.GetProblems()
 	if !s.GetExamined() {
-		found = trouble.Find(trouble.Facts{Status: s})
+		found = problem.Find(problem.Facts{Status: s})
 	}
 	for _, p := range found {
 		out = append(out, Problem{p.Kind, p.Subject, p.Message, p.Remedy, p.Task, p.Error})

@@ -9,8 +9,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/group"
-	"farm/internal/work/remark"
 	"farm/internal/work/source"
+	"farm/internal/work/warning"
 )
 
 // This file has the remarks that follow the removal of tasks and namespaces.
@@ -44,12 +44,12 @@ func (c *Client) removeSucceeded(ctx context.Context, change string, f Filter, w
 		return
 	}
 	slices.Reverse(ids)
-	remark.Tell(ctx, c.removeSelected(ctx, change, ids, sources, yield).Removal())
+	warning.Tell(ctx, c.removeSelected(ctx, change, ids, sources, yield).Removal())
 }
 
 // remarkOnKeptFailures explains what remains of the failed or cancelled tasks of jobs after their removal.
 func remarkOnKeptFailures(ctx context.Context) {
-	remark.Tell(ctx, "a job keeps the inputs and results of its removed failures until they expire or the job is removed; "+
+	warning.Tell(ctx, "a job keeps the inputs and results of its removed failures until they expire or the job is removed; "+
 		"a new task with the same ID replaces one that is no batch or fold")
 }
 
@@ -80,13 +80,13 @@ func (c *Client) remarkOnFailedMessages(ctx context.Context, namespaces []string
 		return true
 	})
 	if err != nil {
-		remark.Tell(ctx, fmt.Sprintf("cannot look for failed messages to %s: %v", firstFew(namespaces), err))
+		warning.Tell(ctx, fmt.Sprintf("cannot look for failed messages to %s: %v", firstFew(namespaces), err))
 		return
 	}
 	for _, name := range namespaces {
 		if ids := newestFirst(failed[name]); len(ids) > 0 {
 			const text = "failed messages to %s remain, and their retry would create it again: %s. See: farm task list --ns %[1]s --state failed"
-			remark.Tell(ctx, fmt.Sprintf(text, name, firstFew(ids)))
+			warning.Tell(ctx, fmt.Sprintf(text, name, firstFew(ids)))
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"farm/internal/api"
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 )
 
 // HasRun reports whether the task, step or loop with an ID has taken effect in the namespace, so that
@@ -28,7 +28,7 @@ func (n *Namespace) HasRun(ctx context.Context, id string) (bool, error) {
 // goneError returns the error for a part of a task's result that its receipt lacks. It is no
 // *TaskError, because the task has succeeded, and nobody should repeat it under another ID.
 func (i *Info) goneError(part string) error {
-	return fmt.Errorf("%w: task %s has succeeded on %s, but farm no longer keeps %s", ErrNotFound, i.ID, rerun.Date(i.RanAt), part)
+	return fmt.Errorf("%w: task %s has succeeded on %s, but farm no longer keeps %s", ErrNotFound, i.ID, warning.Date(i.RanAt), part)
 }
 
 // confirmSkip corrects stepPart.ranAt by the result of the part.
@@ -59,5 +59,5 @@ func (s *step) noticesOfSkip() []string {
 	if len(skipped) == 0 || s.options.Resume != nil {
 		return nil
 	}
-	return []string{rerun.SkippedStep(s.task.ID, skipped, unixTime(first))}
+	return []string{warning.SkippedStep(s.task.ID, skipped, unixTime(first))}
 }

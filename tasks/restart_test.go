@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 )
 
 func TestSkippedSetIsNoWarning(t *testing.T) {
@@ -14,7 +14,7 @@ func TestSkippedSetIsNoWarning(t *testing.T) {
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)
 	ctx, tell := gatherSets(t.Context(), "setup", "rate")
-	rerun.SetsOf(ctx).Skip("a", time.Now())
+	warning.NamedSetsOf(ctx).Skip("a", time.Now())
 	tell()
 	if !strings.Contains(logged.String(), "INFO farm: the ID setup has already set rate in a") {
 		t.Errorf("the log has %q", logged.String())

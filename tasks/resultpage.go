@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/tasks/internal/job/deliver"
 	"farm/tasks/internal/job/read"
 	"farm/tasks/internal/job/record"
@@ -112,7 +112,7 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 			page.Next = at.String()
 			return page, nil
 		}
-		if err := budget.ReserveResult(ctx, t.GetLargeResult().GetSize()); err != nil {
+		if err := memory.ReserveResult(ctx, t.GetLargeResult().GetSize()); err != nil {
 			return nil, err
 		}
 		if err := c.farm.ReadResult(ctx, t); err != nil {

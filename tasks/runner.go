@@ -12,7 +12,6 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/base/net/traceparent"
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
 	"farm/tasks/internal/timeskip"
 )
 
@@ -92,7 +91,7 @@ func (a *assignment) silence(now time.Time) time.Duration {
 func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config) *runner {
 	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base}
 	r.warnings = r.log
-	link.ID, link.Incarnation, link.Slots, link.Has, link.Log = o.Name, uint64(time.Now().UnixNano()), o.Slots, label.Capabilities(o.Labels), r.log
+	link.ID, link.Incarnation, link.Slots, link.Has, link.Log = o.Name, uint64(time.Now().UnixNano()), o.Slots, kinds.LabelCapabilities(o.Labels), r.log
 	link.AwayLeases, link.ReturnAfter, link.DrainTimeout = awayLeases, maxSlotWait, o.DrainTimeout
 	link.Patience, link.Offers = o.Patience, o.offer()
 	link.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace

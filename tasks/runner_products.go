@@ -12,7 +12,7 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/tables/records"
 	stagearguments "farm/internal/value/arguments"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 )
 
 // stageInput describes the input of a handler, for the products of earlier jobs. The zero value belongs to a
@@ -34,7 +34,7 @@ func (a *assignment) readProducts() error {
 	}
 	input, err := a.convertProducts()
 	a.input, a.lacksInput = input, err != nil
-	if _, isFinal := errors.AsType[product.Error](err); isFinal {
+	if _, isFinal := errors.AsType[mapjob.InputError](err); isFinal {
 		return DoNotRetry(err)
 	}
 	return err
@@ -46,7 +46,7 @@ func (a *assignment) convertProducts() (json.RawMessage, error) {
 		return nil, err
 	}
 	if e := list.Refused[0]; e != nil {
-		return nil, product.Error{TaskError: e}
+		return nil, mapjob.InputError{TaskError: e}
 	}
 	var parameter *records.Type
 	stage := a.handler.stage

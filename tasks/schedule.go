@@ -8,9 +8,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/taskopts/batches"
 )
 
 // CatchUp is the policy for missed times of a schedule: times at which farm could not submit the
@@ -206,13 +205,13 @@ func readTask(s *api.Submit) Task {
 		Engine: w.GetEngine()}
 	t.readOptions(s)
 	t.readProcess(s)
-	if _, handlers := label.SplitCapabilities(s.GetNeeds()); t.Handler == "" && len(handlers) > 0 { // a list omits the work, but the needs name the handler
+	if _, handlers := kinds.SplitCapabilities(s.GetNeeds()); t.Handler == "" && len(handlers) > 0 { // a list omits the work, but the needs name the handler
 		t.Handler = handlers[0]
 	}
 	if t.arguments != nil {
 		return t
 	}
-	for _, in := range batches.Given(w) {
+	for _, in := range mapjob.GivenInputs(w) {
 		t.Inputs = append(t.Inputs, in)
 	}
 	return t

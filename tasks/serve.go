@@ -15,7 +15,7 @@ import (
 
 	"farm/internal/agent"
 	"farm/internal/agent/leaderstream"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/internal/work/resources/offer"
 	"farm/tasks/internal/conn"
@@ -119,7 +119,7 @@ func (o *WorkerOptions) defaults() error {
 		return fmt.Errorf("%w: the worker has %d labels; the limit is %d", ErrLimit, len(o.Labels), maxLabels)
 	}
 	for k, v := range o.Labels {
-		if err := label.Check(k, v); err != nil {
+		if err := kinds.CheckLabel(k, v); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/wire/changes"
 	"farm/internal/work/resources"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 )
 
 // SlowStep records that a task has loaded or encoded all of a large variable. A task usually pays only for its changes.
@@ -30,7 +30,7 @@ func slowSteps(t *api.Task) (steps []SlowStep) {
 		if s.Namespace != t.Namespace {
 			name = s.Namespace + "." + name
 		}
-		text := slow.Describe(name, resources.FormatSize(s.Bytes), changes.Cause(s.Cause))
+		text := warning.DescribeSlowStep(name, resources.FormatSize(s.Bytes), changes.Cause(s.Cause))
 		steps = append(steps, SlowStep{Namespace: s.Namespace, Variable: s.Variable, Bytes: s.Bytes, Cause: s.Cause, Text: text})
 	}
 	return steps

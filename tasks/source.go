@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/remark"
 	"farm/internal/work/source"
+	"farm/internal/work/warning"
 )
 
 // checkSourceFilter checks Filter.Source.
@@ -27,10 +27,10 @@ func isEarly(t *api.Task) bool { return unixTime(t.GetUnusedStart()).After(time.
 // remarkOnCancelled names the cancelled tasks on which objects count, given the number for each source.
 func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	if n := cancelled[source.Timer]; n > 0 {
-		remark.Tell(ctx, fmt.Sprintf("the cancelled tasks include timers of objects (%d), which do not fire unless you retry them", n))
+		warning.Tell(ctx, fmt.Sprintf("the cancelled tasks include timers of objects (%d), which do not fire unless you retry them", n))
 	}
 	if n := cancelled[source.Reply]; n > 0 {
-		remark.Tell(ctx, fmt.Sprintf("the cancelled tasks include replies (%d), for which their objects wait for ever unless you retry them", n))
+		warning.Tell(ctx, fmt.Sprintf("the cancelled tasks include replies (%d), for which their objects wait for ever unless you retry them", n))
 	}
 }
 
@@ -41,16 +41,16 @@ func remarkOnLoss(ctx context.Context, t *api.Task, condition string) {
 	}
 	switch from := source.Named(t.GetSource()); {
 	case from == source.Timer:
-		remark.Tell(ctx, fmt.Sprintf("task %s is a timer of %s, and does not fire%s", t.GetId(), t.GetNamespace(), condition))
+		warning.Tell(ctx, fmt.Sprintf("task %s is a timer of %s, and does not fire%s", t.GetId(), t.GetNamespace(), condition))
 	case from.Owed():
-		remark.Tell(ctx, fmt.Sprintf("task %s is a reply, for which %s may wait for ever%s", t.GetId(), t.GetNamespace(), condition))
+		warning.Tell(ctx, fmt.Sprintf("task %s is a reply, for which %s may wait for ever%s", t.GetId(), t.GetNamespace(), condition))
 	}
 }
 
 // taskForRemark returns a task that is about to change. It returns nil if nobody reads remarks, and
 // after an error, which the change reports better.
 func (c *Client) taskForRemark(ctx context.Context, id string) *api.Task {
-	if !remark.Wanted(ctx) {
+	if !warning.Wanted(ctx) {
 		return nil
 	}
 	t, _ := c.farm.TaskWithOptions(ctx, id)

@@ -11,8 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/rerun"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 )
 
@@ -240,7 +239,7 @@ func someNamespaces(x *api.Step, positions []uint32) string {
 	for i, position := range positions {
 		names[i] = x.Namespaces[position]
 	}
-	return rerun.Some(names)
+	return warning.SomeNames(names)
 }
 
 // seal tells the farm if some parts will not come, because messages wait for them.
@@ -298,7 +297,7 @@ func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
 	case t == nil:
 	case t.Namespace != p.namespace:
 		return fmt.Errorf("%w: %s, but belongs to %s: name the namespaces as the step did, and %s",
-			ErrConflict, wording.Existing("task", p.id, t.State), t.Namespace, wording.AnotherID)
+			ErrConflict, warning.ExistingID("task", p.id, t.State), t.Namespace, warning.AnotherID)
 	case isLeftOut && State(t.State) != Succeeded:
 		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
 	case State(t.State) == Succeeded:

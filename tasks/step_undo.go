@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"farm/internal/api"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 )
 
 // Undo restores the namespaces to their content before the step with the given ID, which has run on the same view. That
@@ -83,7 +83,7 @@ func tellOfMessages(ctx context.Context, x *api.Step) {
 		tellOrWarn(ctx, "warning: %s, and %d kept because the undo does not restore their senders; "+
 			`those that have failed run only if you retry them: see "farm task list --state failed"`, removed, x.KeptMessages)
 	case x.RemovedMessages > 0:
-		remark.Tell(ctx, removed+", none kept")
+		warning.Tell(ctx, removed+", none kept")
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/budget"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/chunk"
 	"farm/internal/value"
@@ -168,7 +168,7 @@ func (n *Namespace) encodedValue(ctx context.Context, a *api.Variable) ([]byte, 
 	if a.GetParts() == nil {
 		return a.GetUnit(), nil
 	}
-	if err := budget.ReserveResult(ctx, a.GetParts().GetSize()); err != nil {
+	if err := memory.ReserveResult(ctx, a.GetParts().GetSize()); err != nil {
 		return nil, err
 	}
 	b, err := n.c.conn.Download(ctx, a.GetParts())

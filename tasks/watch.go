@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/api"
-	"farm/internal/work/awaited"
 	"farm/internal/work/names"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/conn"
 )
 
@@ -156,7 +156,7 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 		e.Progress = newProgress(m.Progress)
 	case *api.Event_Task:
 		err := w.client.farm.Complete(ctx, m.Task)
-		if awaited.In(ctx) {
+		if taskopts.IsAwaited(ctx) {
 			w.client.reportHeard(ctx, m.Task)
 		}
 		e.Task = newInfo(m.Task)

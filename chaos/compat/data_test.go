@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"farm/internal/base/sys/clock"
-	"farm/internal/released/untar"
+	"farm/internal/base/clock"
+	"farm/internal/released"
 	"farm/internal/testutil/tier"
 )
 
@@ -100,7 +100,7 @@ func unpack(t *testing.T, archive, dir string) {
 		t.Fatal(err)
 	}
 	defer z.Close()
-	if err := untar.Extract(z, dir); err != nil {
+	if err := released.Untar(z, dir); err != nil {
 		t.Fatal(err)
 	}
 	// Another process may use the ports of the archived farm. Only a local farm has this file.

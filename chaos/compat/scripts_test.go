@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/internal/testutil/tier"
 )
 

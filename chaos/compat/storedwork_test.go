@@ -87,7 +87,7 @@ func unpackStored(t *testing.T) *dev {
 	}
 	needConfinement(t)
 	farm := unpackSecured(t, storedFolder, afterBackoff)
-	if err := os.Chmod(filepath.Join(farm.dir, "both"), 0o700); err != nil { // package untar keeps no modes
+	if err := os.Chmod(filepath.Join(farm.dir, "both"), 0o700); err != nil { // released.Untar keeps no modes
 		t.Fatal(err)
 	}
 	return farm

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/internal/released"
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"

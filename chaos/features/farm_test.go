@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/localfarm"
 	"farm/tasks"
 )

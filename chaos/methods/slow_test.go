@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/testutil/tier"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -15,14 +15,14 @@ func TestMovingNamespaceGetsOneWarning(t *testing.T) {
 	tier.Gate(t)
 	u := newUser(t)
 	var notices []string
-	for i := range 2*slow.Repeats + 2 {
+	for i := range 2*warning.SlowRepeats + 2 {
 		task := u.task("Buffer.Bump")
 		task.Labels = map[string]string{"node": []string{"a", "b"}[i%2]}
 		info := u.run(task)
 		if info.Notice != "" {
 			notices = append(notices, info.Notice)
 		}
-		if i < slow.Repeats && info.Notice != "" {
+		if i < warning.SlowRepeats && info.Notice != "" {
 			t.Errorf("call %d already has the notice %q", i, info.Notice)
 		}
 		isLoad := func(s tasks.SlowStep) bool { return strings.HasPrefix(s.Text, "loaded all of Data (2MiB), because ") }

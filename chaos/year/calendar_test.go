@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 )
 
 // calendar divides the year into equal steps. The clocks jump to the beginning of each step, and then

@@ -16,8 +16,8 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/namespace"
-	"farm/internal/work/bug"
-	"farm/internal/work/engines"
+	"farm/internal/work/problem"
+	"farm/internal/work/taskopts"
 	"farm/localfarm"
 	"farm/replica"
 	"farm/tasks"
@@ -46,7 +46,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 
 // printError prints the error that ends a command with an exit code.
 func (a *app) printError(code int, err error) {
-	panicked, isBug := errors.AsType[*bug.Error](err)
+	panicked, isBug := errors.AsType[*problem.BugError](err)
 	refusal, isOfScript := errors.AsType[*tasks.ReplayError](err)
 	switch {
 	case code == cmdline.ExitInterrupted:
@@ -69,7 +69,7 @@ func exitCode(ctx context.Context, err error) int {
 	var wrong *cmdline.UsageError
 	var unknownTopic cli.ExitCoder // the library returns it for "farm help" with an unknown verb
 	var task *tasks.TaskError
-	var panicked *bug.Error
+	var panicked *problem.BugError
 	is := func(targets ...error) bool {
 		for _, t := range targets {
 			if errors.Is(err, t) {
@@ -86,7 +86,7 @@ func exitCode(ctx context.Context, err error) int {
 	case errors.Is(err, console.ErrOutput) && errors.Is(err, syscall.EPIPE):
 		return cmdline.ExitNoReader
 	case errors.As(err, &panicked):
-		return bug.ExitCode
+		return problem.BugExitCode
 	case errors.As(err, &wrong), errors.As(err, &unknownTopic), is(tasks.ErrInvalid, console.ErrTemplate, replica.ErrConfig, replica.ErrNodeID):
 		return cmdline.ExitUsage
 	case errors.As(err, &task):
@@ -182,7 +182,7 @@ func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 // refuseWrongEngine ends a command with a wrong FARM_ENGINE before it reads input or starts a farm.
 func refuseWrongEngine(next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		if _, err := engines.FromEnvironment(); err != nil {
+		if _, err := taskopts.EngineFromEnvironment(); err != nil {
 			return cmdline.UsageErrorf("%v", err)
 		}
 		return next(c)

@@ -22,9 +22,8 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/api"
 	"farm/internal/base/net/hosts"
-	"farm/internal/base/text"
 	"farm/internal/value"
-	"farm/internal/work/feature"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -198,7 +197,7 @@ func (f *fakeFarm) answer(c *api.Call) *api.Reply {
 		return jobReply(op.CancelJob.Id, "cancelled")
 	case *api.Call_ListJobs:
 		return &api.Reply{Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: []*api.Job{
-			{Id: "j2", State: "open", Incomplete: text.OpenJob("j2"), Succeeded: 3, Created: 2_000_000_000},
+			{Id: "j2", State: "open", Incomplete: warning.OpenJob("j2"), Succeeded: 3, Created: 2_000_000_000},
 			{Id: "j1", State: "failed", Total: 9, Succeeded: 8, Failed: 1, Folds: 8, Folded: 8, Created: 1_000_000_000, Finished: 2_500_000_000}}}}}
 	}
 	return f.namespaceCall(c)
@@ -512,7 +511,7 @@ func (f *fakeFarm) submitted() (out []*api.Submit) {
 }
 
 // fakeLevel is the feature level of a fakeFarm.
-const fakeLevel = feature.Floor
+const fakeLevel = api.FloorLevel
 
 func fakeStatus() *api.Status {
 	return &api.Status{Leader: "n1", Term: 3, Level: fakeLevel,

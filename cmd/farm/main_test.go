@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/credential"
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/internal/worker"
 )
 
@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 		serveHandlers(addr)
 	}
 	if os.Getenv(farmEnv) != "" {
-		bug.Provoke = schedulerBugs[os.Getenv(bugEnv)]
+		problem.ProvokeBug = schedulerBugs[os.Getenv(bugEnv)]
 		main()
 	}
 	// Commands must not find the farm at which the user is logged in.

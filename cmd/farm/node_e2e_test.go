@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/failpoint"
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/base/sys/failpoint"
 	"farm/internal/testutil/tier"
 )
 

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/internal/work/feature"
 	"farm/tasks"
 )
 
@@ -14,7 +13,7 @@ func TestOldFarmGetsOnlyQuestionsForItsStatus(t *testing.T) {
 	f := newFakeFarm(t)
 	f.answers = func(c *api.Call) *api.Reply {
 		s := fakeStatus()
-		s.Level, s.Nodes[0].Level = feature.Floor-1, feature.Floor-1
+		s.Level, s.Nodes[0].Level = api.FloorLevel-1, api.FloorLevel-1
 		return &api.Reply{Result: &api.Reply_Status{Status: s}}
 	}
 	const wayOn = "upgrade its nodes (n1)"

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"

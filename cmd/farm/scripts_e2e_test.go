@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/internal/testutil/tier"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/clock"
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
 	"farm/internal/testutil/tier"
 	"farm/tasks"

@@ -12,7 +12,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/internal/api"
 	"farm/internal/testutil/tier"
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 )
 
 func TestSubmit(t *testing.T) {
@@ -38,7 +38,7 @@ func TestSubmit(t *testing.T) {
 	run("", file).check(t, 1, "", file+":2:1: wrong\n\tat "+file+":2:3\n")
 	run("", "-c", "1 // fail limit too much").check(t, 4, "", "limit: too much\n\tat cell:2:3\n")
 	run("", "--id", "mine", "--detach", "-c", "1").check(t, 0, "mine\n", "")
-	skipped := "farm: task mine has already run on " + rerun.Date(time.Unix(2, 0)) + ", and is skipped\n"
+	skipped := "farm: task mine has already run on " + warning.Date(time.Unix(2, 0)) + ", and is skipped\n"
 	run("", "--id", "mine", "--detach", "--json", "-c", "1").check(t, 0, "{\"id\":\"mine\",\"existing\":\"succeeded\"}\n", skipped)
 	run("", "--id", "t", "--ns", "a", "--json", "-c", "1 // print hi").check(t, 0,
 		`{"id":"t","namespace":"a","state":"succeeded","attempt":1,"worker":"n1","stdout":"hi\n","stderr":"","submitted":"1970-01-01T00:00:01.000000001Z","started":"1970-01-01T00:00:02Z","finished":"1970-01-01T00:00:02.5Z"}`+"\n", "")

@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/internal/api"
 	"farm/internal/base/zones"
-	"farm/internal/work/feature"
 )
 
 // version is the version of this build. The linker sets it: -ldflags "-X
@@ -31,7 +31,7 @@ func versionText() string {
 // printVersion prints one line. Scripts take its words by their positions, so new words go to the end.
 func (a *app) printVersion() {
 	fmt.Fprintf(a.io.Out, "farm %s %s %s/%s %s feature level %d\n",
-		versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe(), feature.Newest)
+		versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe(), api.NewestLevel)
 }
 
 func (a *app) versionCommand() *cli.Command {

@@ -5,16 +5,16 @@ import (
 	"runtime"
 	"testing"
 
+	"farm/internal/api"
 	"farm/internal/base/zones"
 	"farm/internal/testutil/tier"
-	"farm/internal/work/feature"
 )
 
 // Scripts take words of the line by their positions, so the level follows all words of the releases.
 func TestVersionEndsWithTheLevel(t *testing.T) {
 	tier.Nightly(t)
 	released := fmt.Sprintf("farm %s %s %s/%s %s", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe())
-	want := fmt.Sprintf("%s feature level %d\n", released, feature.Newest)
+	want := fmt.Sprintf("%s feature level %d\n", released, api.NewestLevel)
 	for _, word := range []string{"version", "--version"} {
 		farmCommand(t.Context(), t, nil, "", word).check(t, 0, want, "")
 	}

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"farm/internal/testutil/tier"
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/localfarm"
 	"farm/scheduler"
 	"farm/tasks"
@@ -122,7 +122,7 @@ func (w *wayBack) crashUnderLoad(position string, trigger func(context.Context))
 	for range 2 {
 		err := <-w.exits
 		found := lastLine.FindStringSubmatch(err.Error())
-		if !errors.Is(err, bug.ErrExit) || found == nil {
+		if !errors.Is(err, problem.ErrBugExit) || found == nil {
 			w.Fatalf("a node has ended with: %v", err)
 		}
 		if report := readFile(w.T, found[2]); !strings.Contains(report, "wayback_e2e_test.go") {
@@ -198,7 +198,7 @@ func TestWayBackAfterACommand(t *testing.T) {
 	lost := strings.ReplaceAll("n1,n2,n3", filepath.Base(w.panicked), "")
 	for _, args := range [][]string{{"verify", w.panicked}, {"node", "recover", "--data", w.panicked, "--lost", lost}} {
 		r := w.run(args...)
-		r.has(t, bug.ExitCode, "panicked in log entry "+w.entry+",", "wayback_e2e_test.go", "farm backup --data")
+		r.has(t, problem.BugExitCode, "panicked in log entry "+w.entry+",", "wayback_e2e_test.go", "farm backup --data")
 		if regexp.MustCompile(`(?i)damage|corrupt|sound`).MatchString(r.out + r.err) {
 			t.Errorf("farm %q: %+v", args, r)
 		}

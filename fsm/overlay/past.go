@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/internal/chunk"
 	"farm/scheduler"
 )
@@ -199,7 +199,7 @@ func (o *Overlay) Pin(index uint64, lock sync.Locker, settle func()) {
 
 func (o *Overlay) pin(index uint64, lock sync.Locker, settle func()) *pin {
 	if o.past == nil {
-		limit := min(MaxPastBytes, budget.PartOfMemory(pastParts))
+		limit := min(MaxPastBytes, memory.PartOfLimit(pastParts))
 		o.past = &past{lock: lock, values: map[string][]pastValue{}, groups: map[string]map[string]bool{}, limit: int(limit)}
 		time.AfterFunc(pinIdle, func() { o.SweepPins(lock) })
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 )
 
 // One account has all the memory that namespaces take on a worker: their processes, the cache, the

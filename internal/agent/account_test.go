@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/gcpace"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/gcpace"
+	"farm/internal/base/memory/headroom"
 )
 
 const megabytes = 1 << 20

@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/gcpace"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/gcpace"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/work/resources"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 )
 
 // A namespace of numbers takes three times its size while it is loaded: the worker has the encoded

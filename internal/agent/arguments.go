@@ -6,11 +6,10 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/value/arguments"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/resources"
-	"farm/internal/work/taskopts/batches"
 )
 
 // Arguments has the products for the calls of a function.
@@ -20,8 +19,8 @@ type Arguments struct {
 	Inputs  [][]byte
 	Refused map[int]*api.TaskError // the errors of the inputs that must not run, by index
 
-	Files       map[int][]product.Files // by index
-	CommonFiles []product.Files         // the files that all inputs of the stage get
+	Files       map[int][]mapjob.Files // by index
+	CommonFiles []mapjob.Files         // the files that all inputs of the stage get
 
 	bytes int // of Inputs
 }
@@ -29,11 +28,11 @@ type Arguments struct {
 // errEnough ends the reading of a feed.
 var errEnough = errors.New("the attempt takes no further product")
 
-// ReadArguments collects the products of all feeds. A product.Error means that the task fails as a whole. It is
+// ReadArguments collects the products of all feeds. A mapjob.InputError means that the task fails as a whole. It is
 // otherwise like EachProduct.
 func (g *Agent) ReadArguments(ctx context.Context, a *attempts.Attempt, want Wanted) (*Arguments, error) {
 	count := max(len(a.Work.Inputs), 1)
-	list := &Arguments{Inputs: make([][]byte, count), Refused: map[int]*api.TaskError{}, Files: map[int][]product.Files{}}
+	list := &Arguments{Inputs: make([][]byte, count), Refused: map[int]*api.TaskError{}, Files: map[int][]mapjob.Files{}}
 	for i, feed := range a.Assign.Feeds {
 		list.Jobs = append(list.Jobs, feed.Job)
 		add := list.addOwn
@@ -47,9 +46,9 @@ func (g *Agent) ReadArguments(ctx context.Context, a *attempts.Attempt, want Wan
 			return nil, err
 		}
 	}
-	if len(list.Inputs) < count && batches.YieldAfter(a.Assign, a.Work) == 0 { // the leader divides a failed batch
+	if len(list.Inputs) < count && mapjob.YieldAfter(a.Assign, a.Work) == 0 { // the leader divides a failed batch
 		const text = "the inputs of the batch get more than %s from earlier jobs: give each task fewer inputs (--chunk)"
-		return nil, product.Errorf(product.TooLarge, text, resources.FormatSize(product.MaxBatchBytes))
+		return nil, mapjob.InputErrorf(mapjob.TooLarge, text, resources.FormatSize(mapjob.MaxBatchBytes))
 	}
 	for i, e := range list.Refused {
 		if i < len(list.Inputs) {
@@ -67,7 +66,7 @@ func (list *Arguments) addOwn(feed *api.Feed, p Product) (err error) {
 		return errEnough
 	case p.Refusal != nil:
 		list.refuse(i, p.Refusal)
-	case len(list.Inputs[i])+len(p.JSON) > product.MaxArgumentBytes:
+	case len(list.Inputs[i])+len(p.JSON) > mapjob.MaxArgumentBytes:
 		list.refuse(i, tooLarge(feed))
 	case list.Refused[i] == nil:
 		if list.Inputs[i], err = appendResult(list.Inputs[i], p); err != nil {
@@ -75,10 +74,10 @@ func (list *Arguments) addOwn(feed *api.Feed, p Product) (err error) {
 		}
 		list.bytes += len(list.Inputs[i])
 		if p.Files != nil {
-			list.Files[i] = append(list.Files[i], product.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files})
+			list.Files[i] = append(list.Files[i], mapjob.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files})
 		}
 	}
-	if list.bytes > product.MaxBatchBytes {
+	if list.bytes > mapjob.MaxBatchBytes {
 		clear(list.Inputs[i+1:])
 		list.Inputs = list.Inputs[:i+1]
 		return errEnough
@@ -90,7 +89,7 @@ func (list *Arguments) addOwn(feed *api.Feed, p Product) (err error) {
 func (list *Arguments) addCommon(feed *api.Feed, p Product) (err error) {
 	refusal := p.Refusal
 	list.bytes += len(p.JSON)
-	if list.bytes > product.MaxArgumentBytes {
+	if list.bytes > mapjob.MaxArgumentBytes {
 		refusal = tooLarge(feed)
 	}
 	if refusal != nil {
@@ -101,7 +100,7 @@ func (list *Arguments) addCommon(feed *api.Feed, p Product) (err error) {
 		return errEnough
 	}
 	if p.Files != nil {
-		files := product.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files}
+		files := mapjob.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files}
 		if feed.Shared {
 			list.CommonFiles = append(list.CommonFiles, files)
 		} else { // the stage has one input
@@ -115,7 +114,7 @@ func (list *Arguments) addCommon(feed *api.Feed, p Product) (err error) {
 
 // refuse records the first reason why an input cannot run. A skipped input counts as such in any case.
 func (list *Arguments) refuse(index int, e *api.TaskError) {
-	if list.Refused[index] == nil || (e.Kind == product.Skipped && list.Refused[index].Kind != product.Skipped) {
+	if list.Refused[index] == nil || (e.Kind == mapjob.Skipped && list.Refused[index].Kind != mapjob.Skipped) {
 		list.Refused[index] = e
 	}
 }
@@ -123,7 +122,7 @@ func (list *Arguments) refuse(index int, e *api.TaskError) {
 func tooLarge(feed *api.Feed) *api.TaskError {
 	const text = "the results from job %s make an argument of more than %s, which is the limit for a function: " +
 		"combine them with a fold, or with a command, which reads any size"
-	return product.Errorf(product.TooLarge, text, feed.Job, resources.FormatSize(product.MaxArgumentBytes)).TaskError
+	return mapjob.InputErrorf(mapjob.TooLarge, text, feed.Job, resources.FormatSize(mapjob.MaxArgumentBytes)).TaskError
 }
 
 // checkedBytes is the size from which a growing argument asks whether the process has the memory for it.

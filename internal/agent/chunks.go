@@ -8,10 +8,10 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
-	"farm/internal/base/text/advice"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/work/warning/advice"
 )
 
 // ChunkStore transfers the chunks of large values between a worker and the cluster. The methods must be

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

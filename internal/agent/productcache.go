@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 // productCache keeps the pages and the large results that many attempts need. It is safe for concurrent use.
 type productCache struct {
 	inUse *semaphore.Weighted // see productUseBytes
-	asked *semaphore.Weighted // see product.MaxPageRequests
+	asked *semaphore.Weighted // see mapjob.MaxPageRequests
 
 	mu      sync.Mutex
 	entries map[any]*productEntry
@@ -41,7 +41,7 @@ type productEntry struct {
 }
 
 func newProductCache() *productCache {
-	return &productCache{inUse: semaphore.NewWeighted(productUseBytes), asked: semaphore.NewWeighted(product.MaxPageRequests), entries: map[any]*productEntry{}}
+	return &productCache{inUse: semaphore.NewWeighted(productUseBytes), asked: semaphore.NewWeighted(mapjob.MaxPageRequests), entries: map[any]*productEntry{}}
 }
 
 // cached returns the value with a key. If the cache lacks it, one of the concurrent callers loads it. load also

@@ -13,10 +13,10 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
 	"farm/internal/api/bulk"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 )
 
 // maxLargeResult is the greatest size of the results of a task in chunks, in bytes.
@@ -29,7 +29,7 @@ type Wanted struct{ Results, Files bool }
 type Product struct {
 	Position uint64
 	Refusal  *api.TaskError // if it is not nil, the input that needs the product must fail with it
-	product.Result
+	mapjob.Result
 	IsOutput bool          // the result is the output of a command
 	Files    *api.Manifest // nil if there are none
 }
@@ -76,7 +76,7 @@ func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductR
 		return p
 	}
 	if want.Results {
-		p.Result = product.ResultAt(results, index)
+		p.Result = mapjob.ResultAt(results, index)
 	}
 	if want.Files {
 		p.Files = r.Files
@@ -85,13 +85,13 @@ func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductR
 	switch {
 	case p.Missing != "":
 		const text = "the result of input %d of job %s has no JSON, because %s: let its function return less, or plain data"
-		p.Refusal = product.Errorf(product.Unusable, text, position, job, p.Missing).TaskError
+		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job, p.Missing).TaskError
 	case isHere && p.Files != nil:
 		const text = "input %d of job %s has created its files in a private folder, but this stage runs in yours: give --here to both jobs or to neither"
-		p.Refusal = product.Errorf(product.Unusable, text, position, job).TaskError
+		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job).TaskError
 	case !isHere && want.Files && r.Discarded != "":
 		const text = "input %d of job %s has not kept its files, such as %.200q: repeat the pipeline with --keep-files for that stage"
-		p.Refusal = product.Errorf(product.Unusable, text, position, job, r.Discarded).TaskError
+		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job, r.Discarded).TaskError
 	}
 	return p
 }

@@ -15,13 +15,13 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 )
 
 func rangeOf(results ...string) *api.ProductRange {
 	r := &api.ProductRange{Count: uint32(len(results)), Results: &api.Outcome{}}
 	for _, j := range results {
-		product.Result{JSON: []byte(j)}.AddTo(r.Results)
+		mapjob.Result{JSON: []byte(j)}.AddTo(r.Results)
 	}
 	return r
 }
@@ -129,11 +129,11 @@ func TestProductCacheKeepsItsLimit(t *testing.T) {
 }
 
 func TestBatchOfLargeProductsYieldsOrFails(t *testing.T) {
-	large := string(bytes.Repeat([]byte("1"), product.MaxBatchBytes/2+1))
+	large := string(bytes.Repeat([]byte("1"), mapjob.MaxBatchBytes/2+1))
 	a := attemptWith(3, &api.Feed{Count: 3, Products: []*api.ProductRange{rangeOf(large, large, large)}})
 	r := newRig(t, nil)
 	_, err := r.ReadArguments(t.Context(), a, Wanted{Results: true})
-	if e, _ := errors.AsType[product.Error](err); e.GetKind() != product.TooLarge {
+	if e, _ := errors.AsType[mapjob.InputError](err); e.GetKind() != mapjob.TooLarge {
 		t.Errorf("a batch that cannot yield: %v", err)
 	}
 	a.Assign.MayYield, a.Work.Automatic = true, true
@@ -144,7 +144,7 @@ func TestBatchOfLargeProductsYieldsOrFails(t *testing.T) {
 
 func TestUnusableProducts(t *testing.T) {
 	noJSON, discarded, private := &api.ProductRange{Count: 1, Results: &api.Outcome{}}, rangeOf("1"), rangeOf("2")
-	product.Result{Missing: "it contains itself"}.AddTo(noJSON.Results)
+	mapjob.Result{Missing: "it contains itself"}.AddTo(noJSON.Results)
 	discarded.Discarded, private.Files = "out.txt", &api.Manifest{Size: 1}
 	a := attemptWith(3, &api.Feed{Count: 3, Products: []*api.ProductRange{noJSON, discarded, private}})
 	for _, c := range []struct {
@@ -162,7 +162,7 @@ func TestUnusableProducts(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, want := range c.refused {
-			if e := list.Refused[i]; (e.GetKind() == product.Unusable) != want {
+			if e := list.Refused[i]; (e.GetKind() == mapjob.Unusable) != want {
 				t.Errorf("%+v: input %d has the error %v", c, i, e)
 			}
 		}

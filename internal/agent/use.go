@@ -5,7 +5,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/internal/work/kinds"
 )
 
@@ -72,7 +72,7 @@ func (g *Agent) HasRoomForKeeper() bool { return g.tracker.HasRoomForKeeper() }
 // followLoan adapts the memory limit of the process to the loan for drafts. The caller must hold the lock.
 func (g *Agent) followLoan() {
 	if loan := g.tracker.Loan(); loan != g.loan {
-		budget.Borrow(loan - g.loan)
+		memory.Borrow(loan - g.loan)
 		g.loan = loan
 	}
 }

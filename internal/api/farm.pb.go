@@ -6668,7 +6668,7 @@ func (x *Findings) GetResultType() []byte {
 // Finding is a reason to refuse a job, or a warning.
 type Finding struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
-	Code           string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`         // see package farm/internal/work/finding
+	Code           string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`         // see package farm/internal/work/warning
 	Message        string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`   // for people; it names no flag and no field of a request
 	Function       string                 `protobuf:"bytes,3,opt,name=function,proto3" json:"function,omitempty"` // the function that it concerns, if any
 	Refuses        bool                   `protobuf:"varint,4,opt,name=refuses,proto3" json:"refuses,omitempty"`
@@ -9146,7 +9146,7 @@ type SlowStep struct {
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Variable      string                 `protobuf:"bytes,2,opt,name=variable,proto3" json:"variable,omitempty"`
 	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"` // encoded size
-	Cause         string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`  // see package farm/internal/work/slow
+	Cause         string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`  // see package farm/internal/work/warning
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13344,7 +13344,7 @@ func (x *QueueRetention) GetFailed() int64 {
 // Cautions are the facts that speak against the retry of a task.
 type Cautions struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Codes         []string               `protobuf:"bytes,1,rep,name=codes,proto3" json:"codes,omitempty"`                       // see package internal/work/caution
+	Codes         []string               `protobuf:"bytes,1,rep,name=codes,proto3" json:"codes,omitempty"`                       // see package internal/work/warning/caution
 	Refusal       string                 `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"`                   // with the code "refused": the reason
 	KeySince      string                 `protobuf:"bytes,3,opt,name=key_since,json=keySince,proto3" json:"key_since,omitempty"` // with the code "unique": says whether the key has succeeded since the failure; empty if that is unknown
 	unknownFields protoimpl.UnknownFields

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"farm/internal/base/clock"
 	"farm/internal/base/net/hosts"
-	"farm/internal/base/sys/clock"
 )
 
 // TLSConfig returns the settings that both sides of each connection use.

@@ -12,11 +12,8 @@ import (
 	"strings"
 	"syscall"
 
-	"farm/internal/base/sys/datafolder"
-	"farm/internal/base/sys/durable"
-	"farm/internal/base/sys/filelock"
-	"farm/internal/base/sys/localdir"
-	"farm/internal/base/sys/owner"
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/datafolder"
 )
 
 // A user's tokens are in files that are named after the address of a node:
@@ -157,7 +154,7 @@ func readRunning(path string) *Token {
 		return nil
 	}
 	defer f.Close()
-	if !owner.IsCaller(f) || !filelock.IsHeld(f) {
+	if !disk.OwnerIsCaller(f) || !disk.IsLocked(f) {
 		return nil
 	}
 	t, err := readToken(f, path)
@@ -201,7 +198,7 @@ func writeLocked(path string, t Token) (*os.File, error) {
 		return nil, err
 	}
 	_, err = f.WriteString(t.Text() + "\n")
-	if err := errors.Join(err, filelock.Try(f, filelock.Exclusive), os.Rename(f.Name(), path)); err != nil {
+	if err := errors.Join(err, disk.TryLock(f, disk.ExclusiveLock), os.Rename(f.Name(), path)); err != nil {
 		os.Remove(f.Name())
 		return nil, errors.Join(err, f.Close())
 	}
@@ -221,7 +218,7 @@ func findLogin(addrs []string) (*Token, error) {
 }
 
 // WriteFile creates or replaces a file with a token that only this user can read.
-func WriteFile(path string, t Token) error { return durable.WriteFile(path, []byte(t.Text()+"\n")) }
+func WriteFile(path string, t Token) error { return disk.WriteSynced(path, []byte(t.Text()+"\n")) }
 
 // SaveLogin stores the token of the farm at addrs, and makes that farm the default. It returns the
 // folder that has the token.
@@ -231,7 +228,7 @@ func SaveLogin(t Token, addrs []string) (string, error) {
 		return "", err
 	}
 	logins := filepath.Join(dir, loginsFolder)
-	if err := durable.MkdirAll(logins); err != nil {
+	if err := disk.MkdirAllSynced(logins); err != nil {
 		return "", err
 	}
 	for _, addr := range addrs {
@@ -239,7 +236,7 @@ func SaveLogin(t Token, addrs []string) (string, error) {
 			return "", err
 		}
 	}
-	return logins, durable.WriteFile(filepath.Join(dir, defaultFile), []byte(strings.Join(addrs, "\n")+"\n"))
+	return logins, disk.WriteSynced(filepath.Join(dir, defaultFile), []byte(strings.Join(addrs, "\n")+"\n"))
 }
 
 // DefaultFarm returns the addresses of the newest login, or nil if the user has logged out.
@@ -277,7 +274,7 @@ func RemoveLogin(addrs []string) error {
 // OrLogin returns addr. If it is empty and there is no local farm, OrLogin returns the addresses of the newest login, with
 // commas. So an empty result stands for the local farm.
 func OrLogin(addr string) string {
-	if _, local := localdir.Find(); addr != "" || local {
+	if _, local := datafolder.FindLocal(); addr != "" || local {
 		return addr
 	}
 	return strings.Join(DefaultFarm(), ",")

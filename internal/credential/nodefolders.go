@@ -13,9 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/base/sys/datafolder"
-	"farm/internal/base/sys/durable"
-	"farm/internal/base/sys/owner"
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/datafolder"
 )
 
 // A node records where it keeps its data and keys, in the file ~/.config/farm/nodes/HASH. The workers of the same user read
@@ -84,7 +83,7 @@ func mayCreate(path string) bool {
 		return false
 	}
 	defer f.Close()
-	return owner.IsCaller(f)
+	return disk.OwnerIsCaller(f)
 }
 
 // StoredPath returns the real path of a regular file or a folder, and otherwise "". A token can come from a pipe.
@@ -104,7 +103,7 @@ func writeMemo(file string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	return durable.Replace(file, content)
+	return disk.ReplaceFile(file, content)
 }
 
 // removeOutdated removes the memos of a host whose data folders are gone. Those of other hosts can be on their own disks.

@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 
-	"farm/internal/base/sys/pipefile"
+	"farm/internal/base/disk"
 )
 
 // maxPEMFile is the size of the largest file with certificates or a key, in bytes.
@@ -13,11 +13,11 @@ const maxPEMFile = 4 << 20
 
 // ReadKeyPair reads a certificate and its key from PEM files, which may be pipes.
 func ReadKeyPair(certificateFile, keyFile string) (*tls.Certificate, error) {
-	certificate, err := pipefile.Read(certificateFile, maxPEMFile)
+	certificate, err := disk.ReadFileOrPipe(certificateFile, maxPEMFile)
 	if err != nil {
 		return nil, err
 	}
-	key, err := pipefile.Read(keyFile, maxPEMFile)
+	key, err := disk.ReadFileOrPipe(keyFile, maxPEMFile)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func ReadKeyPair(certificateFile, keyFile string) (*tls.Certificate, error) {
 
 // ReadRoots reads the certificates of authorities from a PEM file, which may be a pipe.
 func ReadRoots(path string) (*x509.CertPool, error) {
-	b, err := pipefile.Read(path, maxPEMFile)
+	b, err := disk.ReadFileOrPipe(path, maxPEMFile)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ import (
 	"regexp"
 	"strings"
 
-	"farm/internal/base/sys/pipefile"
+	"farm/internal/base/disk"
 )
 
 // Fingerprint is the SHA-256 hash of a public key.
@@ -107,7 +107,7 @@ func Parse(text string) (Token, error) {
 
 // ReadFile returns the token in a file.
 func ReadFile(path string) (Token, error) {
-	b, err := pipefile.Read(path, maxTokenFile)
+	b, err := disk.ReadFileOrPipe(path, maxTokenFile)
 	if err != nil && tokenText.MatchString(path) {
 		return Token{}, errors.New("this is a token, but the name of a file is needed")
 	} else if err != nil {

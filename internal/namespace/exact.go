@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/value"
 )
 

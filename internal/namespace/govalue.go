@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/namespace/internal/item"
 	"farm/internal/value"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/value"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/text/unicode15"
 	"farm/internal/engine/cell"
 	"farm/internal/namespace/internal/item"

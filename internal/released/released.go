@@ -1,4 +1,5 @@
-// Package released builds the last release of farm from the Git history, for tests with two versions.
+// Package released builds the last release of farm from the Git history, and unpacks the stored data
+// of releases, for tests with two versions.
 package released
 
 import (
@@ -13,8 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/base/sys/filelock"
-	"farm/internal/released/untar"
+	"farm/internal/base/disk"
 )
 
 // Release is a published version of farm.
@@ -143,11 +143,11 @@ func lock(ctx context.Context, path string) (*os.File, error) {
 		return nil, err
 	}
 	for {
-		err := filelock.Try(f, filelock.Exclusive)
+		err := disk.TryLock(f, disk.ExclusiveLock)
 		if err == nil {
 			return f, nil
 		}
-		if !errors.Is(err, filelock.ErrHeld) {
+		if !errors.Is(err, disk.ErrLocked) {
 			return nil, errors.Join(err, f.Close())
 		}
 		select {
@@ -183,7 +183,7 @@ func (r Release) Export(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	return untar.Extract(archive, dir)
+	return Untar(archive, dir)
 }
 
 // ReadFile returns a file of the release's source. Its path begins at the top of the repository.

@@ -217,7 +217,7 @@ func (p *Process) kernelLimits() []launcher.Limit {
 	return []launcher.Limit{
 		{Resource: unix.RLIMIT_FSIZE, Value: p.fileBytes, Final: true},
 		{Resource: unix.RLIMIT_NOFILE, Value: MaxOpenFiles, Final: true},
-		{Resource: unix.RLIMIT_CORE, Value: 1, Final: true}, // see platform.PreventCoreDumps
+		{Resource: unix.RLIMIT_CORE, Value: 1, Final: true}, // see process.PreventCoreDumps
 		{Resource: unix.RLIMIT_DATA, Value: p.limits.Mapped},
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/base/sys/timerslack"
+	"farm/internal/base/process"
 	"farm/internal/sandbox/confine"
 	"farm/internal/sandbox/procfs"
 	"farm/internal/sandbox/role"
@@ -353,7 +353,7 @@ func (r *running) live() {
 	}
 	first, err := 0, r.err
 	if err == nil {
-		err = timerslack.Without(func() (err error) {
+		err = process.WithoutTimerSlack(func() (err error) {
 			first, err = r.start()
 			return err
 		})

@@ -45,7 +45,7 @@ func newFamily(plain bool) (family, error) {
 
 // dieOfEndingSignals leaves the EndingSignals to the kernel.
 func dieOfEndingSignals() error {
-	_ = unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: 1, Max: 1}) // see platform.PreventCoreDumps; it fails only if the limit is 0
+	_ = unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: 1, Max: 1}) // see process.PreventCoreDumps; it fails only if the limit is 0
 	var err error
 	for s := range EndingSignals.All() {
 		const maskBytes = 8

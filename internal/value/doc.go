@@ -9,7 +9,11 @@
 //	valuejson  bytes to JSON and back                              codec
 //	gotypes    the types of clients and compiled programs          all three
 //
-// This package only names what the rest of farm uses, in one file for each of the four. Its names are released, and
-// so are the exported fields and methods behind its aliases. What only the four packages need of such a type is therefore a
-// function, and not a method.
+// This package names what the rest of farm uses of them, in one file for each of the four. The
+// exported fields and methods behind its aliases are visible everywhere, so what only the four
+// packages need of such a type is a function, and not a method.
+//
+// The package also encodes checkpoints, saves the repeated encoding of broadcast numbers, and warns
+// of data that a method leaves unsent. Compiled programs contain it, so it can only use the
+// standard library.
 package value

@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/base/sys/gcpace"
-	"farm/internal/base/sys/quietpipe"
+	"farm/internal/base/memory/gcpace"
+	"farm/internal/base/process/quietpipe"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
 	"farm/internal/base/zones"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/budget"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/memory"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/namespace"
 	"farm/internal/work/resources/offer"
 )
@@ -97,7 +97,7 @@ func (l Limits) withDefaults() Limits {
 	setDefault(&l.StartTimeout, DefaultStartTimeout)
 	setDefault(&l.ValueBytes, namespace.DefaultMaxValue)
 	setDefault(&l.DeltaBytes, namespace.DefaultMaxDelta)
-	setDefault(&l.UnsettledBytes, min(DefaultUnsettledBytes, budget.PartOfMemory(unsettledPart)))
+	setDefault(&l.UnsettledBytes, min(DefaultUnsettledBytes, memory.PartOfLimit(unsettledPart)))
 	l.ValueBytes = min(l.ValueBytes, namespace.MaxValueBytes)
 	l.DeltaBytes = min(l.DeltaBytes, namespace.MaxDeltaBytes)
 	return l
@@ -149,7 +149,7 @@ func (c Setup) offer() offer.Offer {
 
 // draftLimits returns the memory for drafts. A worker that offers none plans with that of its machine.
 func (c Setup) draftLimits() attempts.DraftLimits {
-	l := attempts.DraftLimits{Offered: c.Memory, IsStated: c.LimitsMemory && c.Memory > 0, Own: budget.PartOfMemory(draftsPart)}
+	l := attempts.DraftLimits{Offered: c.Memory, IsStated: c.LimitsMemory && c.Memory > 0, Own: memory.PartOfLimit(draftsPart)}
 	if l.Offered == 0 {
 		l.Offered = offer.Detect().Memory
 	}
@@ -193,7 +193,7 @@ func (c Setup) withDefaults() (Setup, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	cacheBytes := max(c.Memory/memoryPerCachedByte, DefaultCacheBytes)
-	setDefault(&c.Limits.CacheBytes, min(cacheBytes, budget.PartOfMemory(cachePart)))
+	setDefault(&c.Limits.CacheBytes, min(cacheBytes, memory.PartOfLimit(cachePart)))
 	c.Limits = c.Limits.withDefaults()
 	if c.Memory > 0 {
 		c.Limits.memoryCeiling = memoryCeiling(c.Memory)

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/base/sys/quietpipe"
+	"farm/internal/base/process/quietpipe"
 	"farm/internal/sandbox/confine"
 )
 

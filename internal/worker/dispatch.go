@@ -9,8 +9,8 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/namespace"
 	"farm/internal/work/kinds"
-	"farm/internal/work/slow"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
+	"farm/internal/work/warning"
 	"farm/internal/worker/internal/runner"
 	"farm/internal/worker/internal/subprocess"
 )
@@ -218,7 +218,7 @@ func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *c
 		e.stats.Updated++
 	case loadAll:
 		req.items = maps.Clone(ns.Items)
-		ns.Unload(slow.NewProcess)
+		ns.Unload(warning.SlowNewProcess)
 		e.stats.Restored++
 		if limit := e.cfg.Limits.CacheBytes; ns.ItemBytes > limit {
 			e.Log.Warn("a namespace is too large to stay on this worker between cells; divide it, or give the worker more memory", "namespace", ns.Name, "bytes", ns.ItemBytes, "limit", limit)
@@ -269,7 +269,7 @@ func newRequest(a *runner.Attempt) *request {
 		req.addShared(a.Shared)
 	}
 	wk := a.Work
-	req.args, req.files, req.trial = wk.Args, wk.Files, batches.IsTrial(wk, a.Number)
+	req.args, req.files, req.trial = wk.Args, wk.Files, mapjob.IsTrial(wk, a.Number)
 	for _, d := range a.Assign.After {
 		if d.ResultType != "" {
 			req.resultTypes = putItem(req.resultTypes, d.Task, d.ResultType)
@@ -305,7 +305,7 @@ func newRequest(a *runner.Attempt) *request {
 		req.source, req.call, req.inputs, req.first, req.engine = wk.Source, wk.Call, wk.Inputs, wk.First, wk.Engine
 		req.forFold, req.strict = a.JobSpec.GetFoldCall() != "", a.JobSpec.GetStrict()
 		req.fit = !wk.Divisible
-		req.yieldAfter = batches.YieldAfter(a.Assign, wk)
+		req.yieldAfter = mapjob.YieldAfter(a.Assign, wk)
 		if a.JobSpec != nil && req.source == "" {
 			req.source = a.JobSpec.Source
 			req.defaultEngine = a.JobSpec.DefaultEngine // a client that continues the job can have another one

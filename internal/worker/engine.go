@@ -14,15 +14,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/text"
 	"farm/internal/base/wire/changes"
 	"farm/internal/namespace"
 	"farm/internal/namespace/live"
 	"farm/internal/namespace/subtask"
 	"farm/internal/program/protocol"
-	"farm/internal/work/engines"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
 	"farm/internal/worker/internal/outcome"
 )
 
@@ -180,7 +180,7 @@ func (e *liveEngine) engineFor(req *request) string {
 	if req.fold && items > 0 {
 		return "" // the namespace already has one
 	}
-	return engines.Choose(req.engine, req.defaultEngine, items)
+	return taskopts.ChooseEngine(req.engine, req.defaultEngine, items)
 }
 
 // runAndWarn runs a cell, and warns if it leaves a variable that stops the deployed methods of its namespace.
@@ -252,7 +252,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	for i := range res.Submissions {
 		x := &res.Submissions[i]
 		m, err := subtask.Request(x)
-		if req.defaultEngine != "" && engines.RunsCell(m) {
+		if req.defaultEngine != "" && taskopts.RunsCell(m) {
 			m.Work.DefaultEngine = req.defaultEngine
 		}
 		if req.omitsJSON && lacksJSON(m.Work) {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/work/kinds"
 	"farm/internal/worker/internal/runner"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/text/advice"
+	"farm/internal/work/warning/advice"
 )
 
 // A worker starts one child at first, and its stop does not wait until that child is ready.

@@ -3,7 +3,7 @@ package worker
 import (
 	"time"
 
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 )
 
 // A task of a job has many inputs, but each of them has its own timeout and its own outcome.
@@ -25,7 +25,7 @@ func (c *connection) nextInput() {
 func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, restarts int) {
 	switch {
 	case req.trial && req.yieldAfter == 0:
-		return min(timeout, batches.TrialTime), 0
+		return min(timeout, mapjob.TrialTime), 0
 	case req.message:
 		return timeout, len(req.further)
 	case req.job == "":

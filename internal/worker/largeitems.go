@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
 	"farm/internal/chunk"

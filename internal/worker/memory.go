@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
 	"farm/internal/sandbox/confine"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 	"farm/internal/worker/internal/subprocess"
 )
 
@@ -243,7 +243,7 @@ func (e *cellExecutor) returnCacheMemory() {
 // recordLossForMemory records why the namespace of a child must be loaded again. The caller must hold the lock.
 func (c *child) recordLossForMemory() {
 	if c.namespace != nil {
-		c.namespace.Unload(slow.Memory)
+		c.namespace.Unload(warning.SlowMemory)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"
 	"farm/internal/worker/internal/outcome"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/changes"
 	"farm/internal/base/wire/frame"

@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk/transfer"
 	"farm/internal/sandbox/confine"
 	"farm/internal/worker/internal/outcome"

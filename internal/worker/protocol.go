@@ -136,7 +136,7 @@ type request struct {
 	inputType     string
 	first         uint64 // position of the first input among all inputs of the job
 	message       bool   // the inputs are the arguments of one call
-	trial         bool   // see package batches; the child does not get it
+	trial         bool   // see mapjob.IsTrial; the child does not get it
 	forFold       bool   // the results will be inputs of a fold
 	fit           bool   // no map has fitted the inputs to the function
 	strict        bool   // refuse JSON with fields that a type does not have
@@ -146,7 +146,7 @@ type request struct {
 
 	stage *arguments.Stage // nil unless the inputs are products of earlier jobs
 
-	yieldAfter time.Duration // see package batches
+	yieldAfter time.Duration // see mapjob.YieldAfter
 
 	further   []letter // see letters.go
 	announced int      // how many of them the child has announced; not sent

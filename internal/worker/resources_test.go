@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/namespace"
 	"farm/internal/testutil/tier"
 	"farm/internal/work/resources"

@@ -13,7 +13,7 @@ import (
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"

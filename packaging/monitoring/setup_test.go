@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/platform"
+	"farm/internal/base/process"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -75,7 +75,7 @@ func (f *watchedFarm) startPrometheus() {
 	f.must(err)
 	defer log.Close()
 	cmd := exec.CommandContext(f.Context(), "prometheus", "--config.file", f.path("prometheus.yml"), "--storage.tsdb.path", f.path("tsdb"), "--web.listen-address", "127.0.0.1:0")
-	cmd.Stderr, cmd.SysProcAttr = log, platform.ChildAttr()
+	cmd.Stderr, cmd.SysProcAttr = log, process.ChildAttr()
 	f.must(cmd.Start())
 	f.Cleanup(func() { _ = cmd.Wait() })
 	listening := regexp.MustCompile(`"Listening on".* address=(\S+)\n`)

@@ -13,9 +13,9 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/taskopts/batches"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -190,7 +190,7 @@ func contentError(kind, id, state string, what []string) string {
 	if len(what) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s, but with different %s: %s", wording.Existing(kind, id, state), strings.Join(what, " and "), wording.AnotherID)
+	return fmt.Sprintf("%s, but with different %s: %s", warning.ExistingID(kind, id, state), strings.Join(what, " and "), warning.AnotherID)
 }
 
 // sameInputs reports whether a request b has the inputs of an existing task a. A divided task has
@@ -206,7 +206,7 @@ func sameInputs(a, b *api.Work) bool {
 		return false
 	}
 	for i := range a.Inputs {
-		if !sameJSON(a.Inputs[i], b.Inputs[i]) && !sameJSON(batches.Given(a)[i], batches.Given(b)[i]) {
+		if !sameJSON(a.Inputs[i], b.Inputs[i]) && !sameJSON(mapjob.GivenInputs(a)[i], mapjob.GivenInputs(b)[i]) {
 			return false
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -53,7 +53,7 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	if err != nil || !work.Divisible || len(work.Inputs) < 2 || t.ID != mapTaskID(t.Job, work.First) {
 		return
 	}
-	work.Automatic = batches.IsAutomatic(work) // the parts are too small to show it
+	work.Automatic = mapjob.IsAutomatic(work) // the parts are too small to show it
 	if c.Yield != nil {
 		addYieldedParts(s, j, work, c.Yield)
 		if len(work.Inputs) < 2 || !mayFail(c) {
@@ -66,15 +66,15 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 // addPartsForFailure adds the parts into which a batch is divided if its attempt does not succeed.
 func addPartsForFailure(j *scheduler.Job, t *scheduler.TaskRecord, work *api.Work, c *scheduler.Complete) {
 	var o api.Outcome
-	trial := batches.IsTrial(work, c.Attempt)
+	trial := mapjob.IsTrial(work, c.Attempt)
 	if !trial && (proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries && !mayStopWithin(j, &o, len(work.Inputs))) {
 		return
 	}
 	inputs := work.Inputs
-	keep := batches.Cut(work)
+	keep := mapjob.CutInputs(work)
 	most := mostParts(work)
 	if trial {
-		most = min(most, (len(inputs)+batches.Usual-1)/batches.Usual)
+		most = min(most, (len(inputs)+mapjob.UsualBatch-1)/mapjob.UsualBatch)
 		if c.Status == scheduler.Failure || c.Status == scheduler.Permanent {
 			c.Status, c.Outcome, c.LargeResult = scheduler.Snoozed, nil, nil
 		}
@@ -111,7 +111,7 @@ func addFailedInputs(c *scheduler.Complete) {
 	if c.Status == scheduler.Success || c.InputsDone == 0 || proto.Unmarshal(c.Outcome, &o) != nil {
 		return
 	}
-	for _, f := range o.Failed[:min(len(o.Failed), batches.Large)] {
+	for _, f := range o.Failed[:min(len(o.Failed), mapjob.LargeBatch)] {
 		c.FailedInputs = append(c.FailedInputs, f.GetIndex())
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -32,7 +32,7 @@ func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(scheduler.Status
 }
 
 func TestFailedTrialBecomesUsualBatches(t *testing.T) {
-	for _, inputs := range []int{batches.Usual + 1, 1000, batches.Large} {
+	for _, inputs := range []int{mapjob.UsualBatch + 1, 1000, mapjob.LargeBatch} {
 		for _, status := range []scheduler.Status{scheduler.Failure, scheduler.Permanent, scheduler.Blocked} {
 			for _, o := range []*api.Outcome{{}, {Failed: []*api.InputError{{Index: 7}}}} {
 				w, fail := newTrial(t, inputs)
@@ -44,12 +44,12 @@ func TestFailedTrialBecomesUsualBatches(t *testing.T) {
 						t.Fatalf("%d inputs, %v: the task of input %d is %+v", inputs, status, next, task)
 					}
 					work, _ := Work(task)
-					if len(work.Inputs) > batches.Usual || string(work.Inputs[0]) != strconv.Itoa(next) {
+					if len(work.Inputs) > mapjob.UsualBatch || string(work.Inputs[0]) != strconv.Itoa(next) {
 						t.Fatalf("%d inputs, %v: %s has %d inputs from %s on", inputs, status, task.ID, len(work.Inputs), work.Inputs[0])
 					}
 					next += len(work.Inputs)
 				}
-				if want := (inputs + batches.Usual - 1) / batches.Usual; parts != want {
+				if want := (inputs + mapjob.UsualBatch - 1) / mapjob.UsualBatch; parts != want {
 					t.Errorf("%d inputs, %v: %d parts, want %d", inputs, status, parts, want)
 				}
 			}
@@ -59,11 +59,11 @@ func TestFailedTrialBecomesUsualBatches(t *testing.T) {
 
 // The limit of a trial must never become the failure of an input.
 func TestTrialThatCannotBeDivided(t *testing.T) {
-	w, fail := newTrial(t, 2*batches.Usual)
-	obstacle, _ := Submit(&api.Submit{Id: mapTaskID("j", batches.Usual), Work: &api.Work{Source: "1"}})
+	w, fail := newTrial(t, 2*mapjob.UsualBatch)
+	obstacle, _ := Submit(&api.Submit{Id: mapTaskID("j", mapjob.UsualBatch), Work: &api.Work{Source: "1"}})
 	w.do(obstacle)
 	work, _ := Work(w.Task("j.0"))
-	for batches.IsTrial(work, w.Task("j.0").Attempt) {
+	for mapjob.IsTrial(work, w.Task("j.0").Attempt) {
 		attempt := w.Task("j.0").Attempt
 		fail(scheduler.Failure, &api.Outcome{})
 		if task := w.Task("j.0"); task.State != scheduler.Running || task.Attempt != attempt+1 || task.Failures > 0 {

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -68,7 +68,7 @@ func nameFoldedInput(s *scheduler.State, t *scheduler.TaskRecord, f *api.Failure
 	}
 	f.Position, f.Input, f.Joined = batch.First, batch.Input, from.Parent != ""
 	if _, indexes := foldedInputs(t, from); len(indexes) > 0 {
-		f.Position, f.Input = batch.First+indexes[0], batches.Given(batch)[indexes[0]]
+		f.Position, f.Input = batch.First+indexes[0], mapjob.GivenInputs(batch)[indexes[0]]
 	}
 }
 
@@ -84,7 +84,7 @@ func foldedInputs(t, from *scheduler.TaskRecord) (first uint64, indexes []uint64
 	}
 	failed := missing(Task(from), len(batch.Inputs))
 	for i := range batch.Inputs {
-		if !slices.Contains(failed, i) && batches.InPart(own.FoldPart, i) {
+		if !slices.Contains(failed, i) && mapjob.InPart(own.FoldPart, i) {
 			indexes = append(indexes, uint64(i))
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/engines"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
 	"farm/scheduler"
 )
 
@@ -24,7 +24,7 @@ func withEngineNeed(s *api.Submit) *api.Submit {
 // a script that runs again with another FARM_ENGINE.
 func withEngineOf(existing *scheduler.Submit, s *api.Submit) *api.Submit {
 	var work api.Work
-	if !engines.RunsCell(s) || proto.Unmarshal(existing.Body, &work) != nil {
+	if !taskopts.RunsCell(s) || proto.Unmarshal(existing.Body, &work) != nil {
 		return s // the scheduler reports that the tasks differ
 	}
 	if s.Work.DefaultEngine == work.DefaultEngine {

@@ -11,9 +11,9 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/api/bulk"
-	"farm/internal/base/text"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/resources"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -100,9 +100,9 @@ func incomplete(j *scheduler.Job) string {
 	case !j.LacksEnd():
 		return ""
 	case j.Cancelled:
-		return text.CancelledJob(j.ID, j.AtCancel == scheduler.EndMissing)
+		return warning.CancelledJob(j.ID, j.AtCancel == scheduler.EndMissing)
 	}
-	return text.OpenJob(j.ID)
+	return warning.OpenJob(j.ID)
 }
 
 // Work decodes the work of a task.
@@ -132,7 +132,7 @@ func failures(t *scheduler.TaskRecord) []*api.Failure {
 	}
 	var out []*api.Failure
 	for _, i := range missing(v, len(work.Inputs)) {
-		f := &api.Failure{Task: t.ID, Position: work.First + uint64(i), Input: batches.Given(work)[i], Error: v.Error}
+		f := &api.Failure{Task: t.ID, Position: work.First + uint64(i), Input: mapjob.GivenInputs(work)[i], Error: v.Error}
 		if e := why[i]; e != nil {
 			f.Error = e
 		}
@@ -185,7 +185,7 @@ func retryTasks(t *scheduler.TaskRecord, round uint64) ([]scheduler.Replacement,
 	}
 	var out []scheduler.Replacement
 	inputs := work.Inputs
-	keep := batches.Cut(work)
+	keep := mapjob.CutInputs(work)
 	work.DividedAfter = 0
 	for _, i := range missing(Task(t), len(inputs)) {
 		keep(i, i+1)

@@ -7,9 +7,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"farm/internal/api"
-	"farm/internal/base/text"
 	"farm/internal/work/names"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -18,9 +17,9 @@ func showRules(v *api.Job, j *scheduler.Job) {
 	v.StopAfter, v.KnowsInputs = j.Stop.After, j.Inputs > 0 && j.KnowsInputs()
 	switch {
 	case j.Begin == scheduler.BeginFailed:
-		v.BeginFailed, v.Stopped = true, text.FoldNotBegun(j.ID, names.BeginID(j.ID))
+		v.BeginFailed, v.Stopped = true, warning.FoldNotBegun(j.ID, names.BeginID(j.ID))
 	case j.Stop.Reached:
-		v.StoppedAt, v.Stopped = new(j.Stop.At), text.StoppedJob(j.ID, j.Stop.At, int(j.Stop.Failed))
+		v.StoppedAt, v.Stopped = new(j.Stop.At), warning.StoppedJob(j.ID, j.Stop.At, int(j.Stop.Failed))
 	}
 }
 
@@ -44,7 +43,7 @@ func checkMapTasks(q *api.ListMapTasks) View {
 			t := s.Task(mapTaskID(j.ID, first))
 			if t == nil || t.Job != j.ID || t.InputSpan().Count == 0 {
 				return Failure(api.Code_CONFLICT, "%s, but cannot be continued, because the task of input %d has expired or was dropped: "+
-					"%s. Give that job a longer --keep", wording.Existing("job", j.ID, jobState(j)), first, wording.AnotherID)
+					"%s. Give that job a longer --keep", warning.ExistingID("job", j.ID, jobState(j)), first, warning.AnotherID)
 			}
 			first, more = j.Received.Next(first + t.InputSpan().Count)
 		}

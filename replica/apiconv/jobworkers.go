@@ -2,7 +2,7 @@ package apiconv
 
 import (
 	"farm/internal/api"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -24,7 +24,7 @@ func OnlyInput(t *scheduler.TaskRecord) []byte {
 		return nil
 	}
 	if len(work.Inputs) == 1 {
-		return batches.Given(work)[0]
+		return mapjob.GivenInputs(work)[0]
 	}
 	return work.Input
 }

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/text"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -121,7 +122,7 @@ func showStep(q *api.GetStep, by string) View {
 		}
 		addJournal(v, s, token, q.GetJournal())
 		if v.Journal.GetGaveWay() && !q.GetJournal().GetKnowsGaveWay() { // the client would succeed with fewer files
-			return Failure(api.Code_NOT_FOUND, "%s; a newer client can write the later files", text.FilesGaveWay(id, v.FilesGaveWayRound))
+			return Failure(api.Code_NOT_FOUND, "%s; a newer client can write the later files", warning.FilesGaveWay(id, v.FilesGaveWayRound))
 		}
 		return &api.Reply{Result: &api.Reply_Step{Step: v}}
 	}

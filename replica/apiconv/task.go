@@ -11,11 +11,10 @@ import (
 	"farm/internal/api"
 	"farm/internal/api/bulk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/caution"
 	"farm/internal/work/kinds"
-	"farm/internal/work/remark"
 	"farm/internal/work/resources"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
+	"farm/internal/work/warning/caution"
 	"farm/scheduler"
 )
 
@@ -54,7 +53,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	if path := o.Left.GetUnfollowed(); path != "" && v.ReusedFrom != "" {
 		v.Notice = fmt.Sprintf("--reuse cannot follow %.200q, because the worker has another file of that name than this machine", path)
 	}
-	v.Notice = remark.Join(v.Notice, t.TimerRemark())
+	v.Notice = warning.Join(v.Notice, t.TimerRemark())
 	revival := t.Revival()
 	v.RanAt, v.ResultGone, v.FilesGone = revival.RanAt, revival.LacksResult, revival.LacksFiles
 	if v.ResultGone { // for clients of release 0.11, and for lists
@@ -128,7 +127,7 @@ func causes(t *scheduler.TaskRecord) []string {
 
 // impliedError returns the error of a task that ended without an error from its worker.
 func impliedError(t *scheduler.TaskRecord) *api.TaskError {
-	last := wording.LastCause(t.Causes)
+	last := warning.LastCause(t.Causes)
 	switch {
 	case t.State == scheduler.Cancelled:
 		return &api.TaskError{Kind: "cancelled", Message: "cancelled"}
@@ -140,11 +139,11 @@ func impliedError(t *scheduler.TaskRecord) *api.TaskError {
 	code, detail := t.Refusal()
 	switch code {
 	case scheduler.Conflict:
-		return &api.TaskError{Kind: "conflict", Message: wording.WithSafeAdvice(detail)}
+		return &api.TaskError{Kind: "conflict", Message: warning.WithSafeAdvice(detail)}
 	case scheduler.Denied:
 		return &api.TaskError{Kind: "denied", Message: detail}
 	case scheduler.Limit:
-		return &api.TaskError{Kind: "limit", Message: wording.WithSafeAdvice(detail)}
+		return &api.TaskError{Kind: "limit", Message: warning.WithSafeAdvice(detail)}
 	case scheduler.NotFound:
 		return &api.TaskError{Kind: "not-found", Message: detail}
 	case scheduler.Invalid:

@@ -2,7 +2,7 @@ package apiconv
 
 import (
 	"farm/internal/api"
-	"farm/internal/base/text"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -10,7 +10,7 @@ import (
 func showVerdict(v *api.Job, j *scheduler.Job) {
 	v.FoldNamespace, v.FoldGuarded = j.Fold, j.Guard != nil
 	if j.Disturbed() {
-		v.Disturbed = text.DisturbedFold(j.ID, j.Guard.Job, j.Fold)
+		v.Disturbed = warning.DisturbedFold(j.ID, j.Guard.Job, j.Fold)
 	}
 	v.State = jobState(j)
 	v.OutOfOrder = v.State == "succeeded" && j.Progress.OutOfOrder
@@ -37,6 +37,6 @@ func ForeseeDisturbance(s *scheduler.State, j *scheduler.Job, v *api.Job) {
 		return
 	}
 	if d := s.NextDisturbance(j); d != (scheduler.Disturbance{}) {
-		v.Disturbed = text.DisturbedFold(j.ID, d.Job, j.Fold)
+		v.Disturbed = warning.DisturbedFold(j.ID, d.Job, j.Fold)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -86,7 +86,7 @@ func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error
 	if kindOf(t.Options).Has(kinds.KeptFiles) {
 		w.Leftovers = cmp.Or(w.Leftovers, spec.Leftovers)
 	}
-	w.Inputs, w.Originals = batches.Given(w), nil
+	w.Inputs, w.Originals = mapjob.GivenInputs(w), nil
 	return v, nil
 }
 
@@ -127,7 +127,7 @@ func listMapTasks(q *api.ListMapTasks, by string) View {
 func showInputs(v *api.Task, w *api.Work) {
 	v.Inputs, v.First = mapInputs(w), w.First
 	if len(w.Originals) > 0 {
-		v.Inputs, v.Fitted = batches.Given(w), w.Inputs
+		v.Inputs, v.Fitted = mapjob.GivenInputs(w), w.Inputs
 	}
 }
 

@@ -2,7 +2,7 @@ package apiconv
 
 import (
 	"farm/internal/api"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -30,7 +30,7 @@ func WillYield(s *scheduler.State, t *scheduler.TaskRecord) bool {
 		return false
 	}
 	work, err := Work(t)
-	return err == nil && batches.IsAutomatic(work)
+	return err == nil && mapjob.IsAutomatic(work)
 }
 
 // addYieldedParts completes the Yield of a report, and leaves only the started inputs in the batch.
@@ -42,7 +42,7 @@ func addYieldedParts(s *scheduler.State, j *scheduler.Job, work *api.Work, y *sc
 	}
 	started := inputs - int(y.Unstarted)
 	work.Yielded = true
-	keep := batches.Cut(work)
+	keep := mapjob.CutInputs(work)
 	bounds := yieldBounds(started, inputs, min(missingTasks(s, j), mostParts(work)-1))
 	for i, from := range bounds[:len(bounds)-1] {
 		keep(from, bounds[i+1])

@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/seeds"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -84,7 +84,7 @@ func TestYieldsAmongKillsCancellationsAndRetries(t *testing.T) {
 
 func TestYieldGivesNeighboursToIdleSlots(t *testing.T) {
 	w := newSlowJob(t, 1)
-	asked := w.submitAll(batches.Large, 0)
+	asked := w.submitAll(mapjob.LargeBatch, 0)
 	w.slow = map[uint64]bool{1000: true, 2000: true, 2100: true}
 	w.work()
 	for _, id := range []string{"j.1001", "j.1002", "j.1003"} {

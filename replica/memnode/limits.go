@@ -10,8 +10,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
+	"farm/internal/work/warning"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/service"
@@ -39,7 +39,7 @@ func (s limitedService) Write(c *route.Call) {
 }
 
 func skipCodeCheck(context.Context, *api.CheckCode) (*api.Findings, error) {
-	return finding.NotChecked("a farm in memory has no compiler"), nil
+	return warning.NotChecked("a farm in memory has no compiler"), nil
 }
 
 func refuseBackup(security.Caller, api.Farm_BackupServer) error {

@@ -3,7 +3,7 @@ package taskindex
 import (
 	"time"
 
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -43,11 +43,11 @@ func spanOf(t *scheduler.TaskRecord) span {
 // findCause sets the cause that the task has stored for the attempt, if there is one.
 func (a *span) findCause(t *scheduler.TaskRecord) {
 	for _, stored := range t.ReadCauses() {
-		if number, cause := splitCause(stored); number == a.number && wording.KindOf(cause) != dropped {
+		if number, cause := splitCause(stored); number == a.number && warning.KindOfCause(cause) != dropped {
 			a.outcome, a.cause = scheduler.Failed.String(), cause
-			if worker, ok := wording.LostWorker(cause); ok {
+			if worker, ok := warning.LostWorker(cause); ok {
 				a.outcome, a.worker = lost, worker
-			} else if wording.KindOf(cause) == returned {
+			} else if warning.KindOfCause(cause) == returned {
 				a.outcome = returned
 			}
 			return

@@ -6,7 +6,7 @@ import (
 	"unicode"
 
 	"farm/internal/base/text"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -17,7 +17,7 @@ const maxGeneralBytes = 120
 // splitCause splits an element of TaskRecord.Causes into the number of the attempt and the text. The
 // scheduler may have cut the text in the middle of a character.
 func splitCause(stored string) (attempt uint32, cause string) {
-	attempt, cause = wording.SplitCause(stored)
+	attempt, cause = warning.SplitCause(stored)
 	return attempt, strings.ToValidUTF8(cause, "")
 }
 
@@ -30,9 +30,9 @@ func lastCause(t *scheduler.TaskRecord) string {
 	if t.LostTooOften() {
 		return "lost: " + cause
 	}
-	if t.State == scheduler.Failed && wording.HasStandardError(cause) {
+	if t.State == scheduler.Failed && warning.HasStandardError(cause) {
 		// The stored cause has only the beginning of standard error, and the last line usually tells more.
-		if _, last := wording.SplitStandardError(apiconv.Task(t).Error.GetMessage()); last != "" {
+		if _, last := warning.SplitStandardError(apiconv.Task(t).Error.GetMessage()); last != "" {
 			return firstLine(cause) + " " + text.Clip(last, scheduler.MaxCauseBytes)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/wire"
-	"farm/internal/work/caution"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
+	"farm/internal/work/warning/caution"
 	"farm/scheduler"
 )
 
@@ -17,7 +17,7 @@ func wantAdvice(t *testing.T, f *indexedState, text string, want bool) {
 	t.Helper()
 	for range 2 {
 		var lines []string
-		for _, p := range trouble.Find(trouble.Facts{Status: &api.Status{}, Overview: f.ask(overviewCall, nil).GetOverview()}) {
+		for _, p := range problem.Find(problem.Facts{Status: &api.Status{}, Overview: f.ask(overviewCall, nil).GetOverview()}) {
 			lines = append(lines, p.Message, p.Remedy)
 		}
 		if got := strings.Join(lines, "\n"); strings.Contains(got, text) != want {

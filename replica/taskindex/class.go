@@ -7,7 +7,7 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 	"farm/internal/work/source"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -194,7 +194,7 @@ func appendNames(names []name, t *scheduler.TaskRecord, cause string) []name {
 		names = appendName(names, workerName, t.Worker)
 	}
 	if cause != "" {
-		names = appendName(appendName(names, causeName, cause), causeName, wording.KindOf(cause))
+		names = appendName(appendName(names, causeName, cause), causeName, warning.KindOfCause(cause))
 	}
 	return names
 }

@@ -10,7 +10,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/group"
 	"farm/internal/work/source"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -118,7 +118,7 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 		return false
 	case f.caveat != noCaveat && f.caveat != x.caveat:
 		return false
-	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != wording.KindOf(x.cause)):
+	case f.cause != "" && ((x.state != scheduler.Failed && !f.retrying) || (x.cause != "" && f.cause != x.cause && f.cause != warning.KindOfCause(x.cause))):
 		return false
 	}
 	return accepts(f.scope.Queue, x.scope.Queue) && accepts(f.scope.By, x.scope.By) && containsAll(x.scope.Needs, f.scope.Needs)

@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/names"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/scheduler"
 )
 

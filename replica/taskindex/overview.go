@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/source"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

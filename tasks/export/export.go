@@ -20,8 +20,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/atomicfile"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/disk/atomicfile"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/tables/npy"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/testutil/faketime"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -20,7 +20,7 @@ func TestMapPointsToItsFirstPrints(t *testing.T) {
 		})
 		serve()
 		var got []string
-		ctx = remark.To(ctx, func(text string) { got = append(got, text) })
+		ctx = warning.To(ctx, func(text string) { got = append(got, text) })
 		for _, err := range c.Map(tasks.Map{ID: "j", Handler: "h"}, tasks.Values([]int{0, 1, 2})).Results(ctx) {
 			if err != nil {
 				t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"farm/internal/testutil/faketime"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )
@@ -80,7 +80,7 @@ func TestRemovedFailuresLoseNoResult(t *testing.T) {
 			t.Fatal("the task has not failed")
 		}
 		var remarks string
-		told := remark.To(ctx, func(text string) { remarks += text + "\n" })
+		told := warning.To(ctx, func(text string) { remarks += text + "\n" })
 		for _, want := range [][]string{{"j.2", "single"}, nil} {
 			var removed []string
 			for id, err := range c.DropAll(told, tasks.Filter{}) {
@@ -158,7 +158,7 @@ func TestRemovalOfANamespaceNamesItsFailedMessages(t *testing.T) {
 	named := "failed messages to shop remain, and their retry would create it again: " + message + ". See: farm task list --ns shop --state failed"
 	for name, want := range map[string]string{"shop": named, "other": ""} {
 		var got string
-		if err := c.Namespace(name).Drop(remark.To(ctx, func(text string) { got += text })); err != nil || got != want {
+		if err := c.Namespace(name).Drop(warning.To(ctx, func(text string) { got += text })); err != nil || got != want {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}

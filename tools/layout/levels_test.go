@@ -23,10 +23,10 @@ func levelsIn(t *testing.T, file string) map[string]int {
 }
 
 func TestClientsKnowTheLevelsOfTheScheduler(t *testing.T) {
-	rules, feature := levelsIn(t, "scheduler/level.go"), levelsIn(t, "internal/work/feature/feature.go")
-	for _, name := range []string{"Floor", "Newest"} {
-		if want := rules[name+"Level"]; want == 0 || feature[name] != want {
-			t.Errorf("feature.%s is %d, but scheduler.%[1]sLevel is %[3]d", name, feature[name], want)
+	rules, known := levelsIn(t, "scheduler/level.go"), levelsIn(t, "internal/api/levels.go")
+	for _, name := range []string{"FloorLevel", "NewestLevel"} {
+		if want := rules[name]; want == 0 || known[name] != want {
+			t.Errorf("api.%s is %d, but scheduler.%[1]s is %[3]d", name, known[name], want)
 		}
 	}
 }

@@ -50,7 +50,7 @@ var layers = [][]string{
 var outside = map[string][]string{
 	"github.com/hashicorp/raft":           {"fsm", "replica/...", "cmd/farm/internal/bench/budget", "scheduler"},
 	"github.com/hashicorp/go-hclog":       {"fsm", "replica/internal/consensus"},
-	"go.etcd.io/bbolt":                    {"fsm", "replica/internal/consensus", "internal/base/sys/boltfile"},
+	"go.etcd.io/bbolt":                    {"fsm", "replica/internal/consensus", "internal/base/disk/boltfile"},
 	"github.com/hashicorp/raft-boltdb":    {"replica/internal/consensus"},
 	"github.com/hashicorp/go-msgpack":     {"replica/internal/consensus"},
 	"github.com/hashicorp/yamux":          {"cmd/farm/internal/remote/tunnel"},
@@ -65,7 +65,7 @@ var outside = map[string][]string{
 	"golang.org/x/net":                    {"replica", "replica/internal/route"},
 	"golang.org/x/term":                   {"cmd/..."},
 	"golang.org/x/text":                   {"internal/base/text/unicode15", "internal/base/text/present", "internal/tables/...", "cmd/..."},
-	"github.com/klauspost/compress":       {"internal/base/sys/atomicfile", "backup", "chaos/compat", "internal/tables/...", "cmd/..."},
+	"github.com/klauspost/compress":       {"internal/base/disk/atomicfile", "backup", "chaos/compat", "internal/tables/...", "cmd/..."},
 	"github.com/xuri/excelize":            {"internal/tables/tablefile", "chaos/compat/oracle"},
 	"github.com/go-zeromq/zmq4":           {"cmd/farm/internal/jupyter/...", "cmd/farm/internal/httpapi", "chaos", "chaos/compat/oracle"},
 	"github.com/parquet-go/parquet-go":    {"internal/tables/tablefile", "tasks/export", "chaos/compat/oracle"},

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// wordingPackage is the one package that may read the wording of farm's own errors.
-const wordingPackage = "internal/work/wording"
+// wordingFiles begins the paths of the only files that may read the wording of farm's own errors.
+const wordingFiles = "internal/work/warning/wording"
 
 // testSupport lists the folders whose code checks farm. Like tests, it may expect certain messages.
 var testSupport = []string{"chaos", "replica/internal/sim", "internal/testutil", "internal/released", "internal/namespace/gotest", "tools"}
@@ -66,7 +66,7 @@ var textExceptions = map[string]string{
 	"cmd/farm/internal/cli/task.showRounds": "it tells a repeated message once",
 	"cmd/farm/internal/httpapi.warn":        "it tells a repeated message once",
 	"cmd/farm/internal/remote.tellLoss":     "it tells a repeated message once",
-	"internal/base/text/advice.Split":       "it shortens a message by the advice that the error holds",
+	"internal/work/warning/advice.Split":    "it shortens a message by the advice that the error holds",
 	"replica/apiconv.moveTask":              "it replaces a date, with the function that has written it",
 	"replica/internal/consensus.refuse":     "it logs a repeated message once",
 	"replica/taskindex.addRetrying":         "it groups equal messages",
@@ -79,13 +79,13 @@ var textExceptions = map[string]string{
 func noErrorText(file sourceFile) []finding {
 	folder := path.Dir(file.path)
 	supports := func(root string) bool { return folder == root || strings.HasPrefix(folder, root+"/") }
-	if strings.HasSuffix(file.path, "_test.go") || folder == wordingPackage || slices.ContainsFunc(testSupport, supports) {
+	if strings.HasSuffix(file.path, "_test.go") || strings.HasPrefix(file.path, wordingFiles) || slices.ContainsFunc(testSupport, supports) {
 		return nil
 	}
 	var found []finding
 	for _, m := range textMatches(file.syntax) {
 		if textExceptions[folder+"."+m.function] == "" {
-			found = append(found, finding{m.pos, m.pos, "this code matches the text of an error; give the error a code, a field or a type, or see " + wordingPackage})
+			found = append(found, finding{m.pos, m.pos, "this code matches the text of an error; give the error a code, a field or a type, or see " + wordingFiles + ".go"})
 		}
 	}
 	return found

@@ -61,13 +61,13 @@ func TestWhereErrorTextIsPermitted(t *testing.T) {
 		return "package a\nfunc " + function + "() { _ = err.Error() == `a` }\n"
 	}
 	lines := checkFiles(t, map[string]string{
-		wordingPackage + "/a.go": code("g"),
-		"tasks/a_test.go":        code("g"),
-		"chaos/moved/a.go":       code("g"),
-		"backup/excepted.go":     code("damaged"),
-		"backup/other.go":        code("g"),
-		"chaosx/a.go":            code("g"),
-		"tasks/a.go":             code("damaged"),
+		wordingFiles + "_a.go": code("g"),
+		"tasks/a_test.go":      code("g"),
+		"chaos/moved/a.go":     code("g"),
+		"backup/excepted.go":   code("damaged"),
+		"backup/other.go":      code("g"),
+		"chaosx/a.go":          code("g"),
+		"tasks/a.go":           code("damaged"),
 	})
 	var got []string
 	for _, line := range lines {

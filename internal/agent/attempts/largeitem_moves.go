@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/wire/changes"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/wire/changes"
-	"farm/internal/work/moving"
-	"farm/internal/work/slow"
+	"farm/internal/work/resources"
+	"farm/internal/work/warning"
 )
 
 // A process loads a large variable only when code needs it, which can be many tasks after the event that has made the load
@@ -46,7 +46,7 @@ func (ns *CachedNamespace) Loaded(key string, took time.Duration) changes.Cause 
 // moveTime estimates the time that another worker needs to load the namespace. Its size tells only the time of the transfer
 // and of plain lists: maps and small objects take up to a hundred times as long. So the measured loads count too.
 func (ns *CachedNamespace) moveTime() time.Duration {
-	total := time.Duration(moving.Cost(ns.ItemBytes))
+	total := time.Duration(resources.MoveCost(ns.ItemBytes))
 	for key := range ns.Large {
 		total += ns.loads[key].took
 	}
@@ -62,12 +62,12 @@ func (ns *CachedNamespace) putLoad(key string, load variableLoad) {
 
 // recordArrival records the cause for the large items that the leader has sent with an assignment of the given epoch.
 func (ns *CachedNamespace) recordArrival(l *api.Load, epoch uint64) {
-	cause := slow.Changed
+	cause := warning.SlowChanged
 	switch {
 	case ns.Epoch != 0 && ns.Epoch != epoch: // it was here before, and then had another holder
-		cause = slow.Moved
+		cause = warning.SlowMoved
 	case l.Since == 0:
-		cause = slow.Arrived
+		cause = warning.SlowArrived
 	}
 	for _, it := range l.Items {
 		if it.Parts != nil || IsLarge(it.Key, len(it.Value)) {

@@ -9,7 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/wire/changes"
 	"farm/internal/chunk"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 	"farm/internal/work/wave"
 )
 
@@ -164,13 +164,13 @@ func TestLoadHasTheCauseOfItsVariable(t *testing.T) {
 		}
 	}
 	arrive("a", 1, &api.Load{Version: 1}, "v/x", "v/y")
-	expect("v/x", slow.Arrived)
+	expect("v/x", warning.SlowArrived)
 	expect("v/x", changes.Decoded)
 	arrive("b", 1, &api.Load{Since: 1, Version: 2}, "v/x", "v/y")
-	expect("v/x", slow.Changed)
-	expect("v/y", slow.Arrived)
+	expect("v/x", warning.SlowChanged)
+	expect("v/y", warning.SlowArrived)
 	arrive("c", 2, &api.Load{Since: 2, Version: 3}, "v/x")
-	expect("v/x", slow.Moved)
+	expect("v/x", warning.SlowMoved)
 }
 
 // TestLargeNamespaceWaitsLonger checks that an attempt waits for the time of a move, unless the worker drains.

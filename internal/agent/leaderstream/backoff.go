@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"time"
-
-	"farm/internal/base/net/pace"
 )
 
 // Delays between attempts to reach the leader.
@@ -20,7 +18,7 @@ const (
 )
 
 // Slowness returns the factor by which an interval of heartbeats is longer than in a farm with few workers.
-func Slowness(beat time.Duration) int { return int(min(max(beat/usualBeat, 1), pace.MaxFactor)) }
+func Slowness(beat time.Duration) int { return int(min(max(beat/usualBeat, 1), MaxPace)) }
 
 // backoff chooses the delays between attempts to reach the leader. Each attempt costs a node a
 // handshake. Slow heartbeats mean that many workers try at the same time, so they make the delays longer too.

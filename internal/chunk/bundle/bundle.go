@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/text/advice"
+	"farm/internal/work/warning/advice"
 )
 
 // Limits of a bundle.

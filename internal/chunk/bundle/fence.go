@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/disk/datafolder"
 )
 
 // fence keeps the files of an OutDir out of the data folders of farms, and away from the user's tokens. It judges real

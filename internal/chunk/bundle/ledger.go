@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"farm/internal/base/sys/usercache"
+	"farm/internal/base/disk"
 	"farm/internal/base/wire"
 )
 
@@ -29,7 +29,7 @@ const (
 	olderLedger = "older"
 )
 
-func ledgerFolder() usercache.Folder { return usercache.Folder{Name: "files", Files: 4} }
+func ledgerFolder() disk.UserCache { return disk.UserCache{Name: "files", Files: 4} }
 
 // fact is the hash of an entry of the ledger.
 type fact uint64

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/disk/datafolder"
 )
 
 // Source is a file or a folder on disk, or a file in memory.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/disk/datafolder"
 )
 
 // The bundles of many inputs share one tree of names. The first input that creates a name keeps it, and a later

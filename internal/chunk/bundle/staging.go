@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"farm/internal/base/sys/filelock"
+	"farm/internal/base/disk"
 )
 
 const (
@@ -61,7 +61,7 @@ func newStaging(root *os.Root) (*staging, error) {
 			return nil, err
 		}
 		s, err := lockStaging(root, name)
-		if errors.Is(err, filelock.ErrHeld) || errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, disk.ErrLocked) || errors.Is(err, fs.ErrNotExist) {
 			continue // another process took it for abandoned
 		}
 		if s != nil { // also on a file system without locks, where nobody removes it
@@ -78,10 +78,10 @@ func lockStaging(root *os.Root, name string) (*staging, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = filelock.Try(f, filelock.Exclusive); err == nil {
+	if err = disk.TryLock(f, disk.ExclusiveLock); err == nil {
 		_, err = root.Lstat(name + stagingLock) // the last owner may have removed it
 	}
-	if errors.Is(err, filelock.ErrHeld) || errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, disk.ErrLocked) || errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(err, f.Close())
 	}
 	return &staging{root: root, name: name, lock: f}, err

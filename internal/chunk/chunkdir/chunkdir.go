@@ -23,9 +23,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"farm/internal/base/sys/durable"
-	"farm/internal/base/sys/failpoint"
-	"farm/internal/base/sys/owner"
+	"farm/internal/base/disk"
+	"farm/internal/base/failpoint"
 	"farm/internal/chunk"
 )
 
@@ -73,8 +72,8 @@ func (d *Dir) Create() error {
 	if d.created {
 		return nil
 	}
-	err = owner.Of(d.data).Give(d.data, func(name string) bool { return name == Name })
-	if err := errors.Join(err, durable.SyncFolder(d.data)); err != nil {
+	err = disk.OwnerOf(d.data).Give(d.data, func(name string) bool { return name == Name })
+	if err := errors.Join(err, disk.SyncFolder(d.data)); err != nil {
 		return err
 	}
 	d.created = true
@@ -95,7 +94,7 @@ func (d *Dir) Write(chunks []chunk.Chunk) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return durable.SyncFolder(d.path) // also for existing files, whose writer may not have come so far
+	return disk.SyncFolder(d.path) // also for existing files, whose writer may not have come so far
 }
 
 func (d *Dir) write(c chunk.Chunk) error {
@@ -140,7 +139,7 @@ func (d *Dir) fill(f *os.File, c chunk.Chunk) error {
 			return err
 		}
 	}
-	return owner.Of(d.data).GiveFile(f)
+	return disk.OwnerOf(d.data).GiveFile(f)
 }
 
 // Link is like Write, but shares the files of another folder on the same file system. The caller must
@@ -158,7 +157,7 @@ func (d *Dir) Link(from *Dir, hashes []chunk.Hash) error {
 			return err
 		}
 	}
-	return durable.SyncFolder(d.path)
+	return disk.SyncFolder(d.path)
 }
 
 // relink replaces a file, which may be damaged, with a link to the same chunk in another folder.
@@ -176,7 +175,7 @@ func (d *Dir) Sync() error {
 	if err := d.Create(); err != nil {
 		return err
 	}
-	return durable.SyncFolder(d.path)
+	return disk.SyncFolder(d.path)
 }
 
 // Read returns a chunk, and checks its hash. The error can be fs.ErrNotExist or ErrDamaged.

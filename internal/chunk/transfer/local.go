@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 )

@@ -10,7 +10,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/command/argv"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 )
 
 // CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one. The chunks share memory with its
@@ -62,7 +62,7 @@ func FoldInputs(a *api.Assign, o *api.Outcome, part *api.InputRange) {
 	}
 	a.Results = slices.Grow(a.Results, len(o.Results))
 	for i, r := range o.Results {
-		if len(r) == 0 || !batches.InPart(part, i) {
+		if len(r) == 0 || !mapjob.InPart(part, i) {
 			continue
 		}
 		if missing[i] {

@@ -20,7 +20,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/api/bulk"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"farm/internal/base/text/advice"
+	"farm/internal/work/warning/advice"
 )
 
 // Limits of a command line and of its variables.

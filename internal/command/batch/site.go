@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/mountinfo"
+	"farm/internal/base/disk"
 )
 
 // ScratchVariable names a folder that the site makes for a job, and removes with it.
@@ -65,7 +65,7 @@ func findSitePaths(env, wrapped variables, known string) (paths []SitePath) {
 // JobMounts returns the places in the text of /proc/self/mountinfo at which the site has mounted a folder of the job. Slurm's
 // job_container/tmpfs does that for /tmp.
 func (a *Allocation) JobMounts(mounts string) (places []string) {
-	for m := range mountinfo.Parse(mounts) {
+	for m := range disk.ParseMounts(mounts) {
 		if strings.Contains(m.Root+"/", "/"+a.ID()+"/") && a.ID() != "" {
 			places = append(places, m.Point)
 		}

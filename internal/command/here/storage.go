@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/mountinfo"
+	"farm/internal/base/disk"
 )
 
 // storage is a class of file systems.
@@ -47,7 +47,7 @@ func classify(kind string, options []string) storage {
 // classifyDevice returns the class of the file system with a device number such as "0:52". mounts has the form of
 // /proc/self/mountinfo. A device without a mount is a subvolume or a layer of a local file system.
 func classifyDevice(mounts, device string) storage {
-	for m := range mountinfo.Parse(mounts) {
+	for m := range disk.ParseMounts(mounts) {
 		if m.Device == device {
 			return classify(m.Type, m.Options)
 		}

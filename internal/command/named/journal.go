@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/usercache"
+	"farm/internal/base/disk"
 )
 
 // In "tool -o out {}", later inputs change the folder after the end of the earlier ones. So the client records the folder at the
@@ -39,7 +39,7 @@ type folderRecord struct {
 	Start, End uint64
 }
 
-func journalCache() usercache.Folder { return usercache.Folder{Name: "journals", Files: maxJournals} }
+func journalCache() disk.UserCache { return disk.UserCache{Name: "journals", Files: maxJournals} }
 
 func readJournal(job Job) *journal {
 	folder, _ := os.Getwd() // without it, the states still tell the folders apart

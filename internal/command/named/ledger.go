@@ -11,8 +11,7 @@ import (
 	"path"
 	"slices"
 
-	"farm/internal/base/sys/filelock"
-	"farm/internal/base/sys/usercache"
+	"farm/internal/base/disk"
 )
 
 const (
@@ -71,7 +70,7 @@ type step struct {
 	Wide    []string // the folders and patterns that it names, and that have too many files to follow
 }
 
-func ledgerCache() usercache.Folder { return usercache.Folder{Name: "folders", Files: 2 * maxLedgers} }
+func ledgerCache() disk.UserCache { return disk.UserCache{Name: "folders", Files: 2 * maxLedgers} }
 
 func ledgerKey() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(realPath(".")))) }
 
@@ -82,7 +81,7 @@ func lockLedger() (unlock func()) {
 	if err != nil {
 		return func() {}
 	}
-	_ = filelock.Await(f, 2*surveyTime) // a stopped client must not stop the others
+	_ = disk.AwaitLock(f, 2*surveyTime) // a stopped client must not stop the others
 	return func() { _ = f.Close() }     // it has no content
 }
 

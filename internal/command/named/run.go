@@ -9,7 +9,7 @@ import (
 	"path"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/stack"
+	"farm/internal/base/memory"
 	"farm/internal/command/shell"
 )
 
@@ -65,7 +65,7 @@ func hostName() string {
 func (r *Run) look(ctx context.Context) ([]sight, error) {
 	done := make(chan []sight, 1)
 	go func() {
-		stack.Grow()
+		memory.GrowStack()
 		sights := make([]sight, len(r.names))
 		for i, name := range r.names {
 			v := r.view

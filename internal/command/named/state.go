@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/command/here"
 	"farm/internal/command/shell"
 )

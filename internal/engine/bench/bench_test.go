@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/engine/bench/programs"
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/live"

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/tools/go/ssa"
 
-	"farm/internal/base/sys/watchdog"
+	"farm/internal/base/process"
 	"farm/internal/engine/vm/rtype"
 )
 
@@ -172,7 +172,7 @@ func (r *run) checkDeadlock() {
 		asleep = t.(*thread).lockTriedAt.Load() == moves
 		return asleep
 	})
-	if asleep && r.allWaiting() && watchdog.ProcessIsIdle() && r.transitions.Load() == moves {
+	if asleep && r.allWaiting() && process.IsIdle() && r.transitions.Load() == moves {
 		r.fail(&PanicError{Value: deadlockText, Text: deadlockText})
 		return
 	}

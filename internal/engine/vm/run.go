@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/tools/go/ssa"
 
-	"farm/internal/base/sys/watchdog"
+	"farm/internal/base/process"
 )
 
 // run is one execution of the program: from a call into the machine until all goroutines of that
@@ -323,14 +323,14 @@ func (m *Machine) runAndWait(ctx context.Context, opt CallOptions, f func(r *run
 	}
 	unfinished := 0
 	if err == nil && !opt.Program && r.goroutines() > 0 {
-		unfinished = r.waitForGoroutines(r.stopped(), opt.Grace, watchdog.Grace)
+		unfinished = r.waitForGoroutines(r.stopped(), opt.Grace, process.AfterGrace)
 	}
 	r.end(usualEnd)
 	if f := r.failed.Load(); f != usualEnd && !errors.Is(f.err, ErrCancelled) {
 		err, unfinished = f.err, 0
 	}
 	err = publicExitError(err)
-	if n := r.waitForGoroutines(nil, opt.StopTimeout, watchdog.Watch); n > 0 {
+	if n := r.waitForGoroutines(nil, opt.StopTimeout, process.WatchCall); n > 0 {
 		unfinished, stuck = max(unfinished, n), true
 	}
 	return CallResult{Err: err, Unfinished: unfinished, Stuck: stuck}

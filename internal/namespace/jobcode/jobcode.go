@@ -14,8 +14,8 @@ import (
 	"farm/internal/engine/cell"
 	"farm/internal/namespace"
 	"farm/internal/tables/records"
-	"farm/internal/work/finding"
 	"farm/internal/work/purity"
+	"farm/internal/work/warning"
 )
 
 // Report is the result of a check.
@@ -57,7 +57,7 @@ func Check(q *api.CheckCode) Report {
 	fold, refusal := function(pkg, q.FoldCall)
 	switch {
 	case refusal != nil:
-		refusal.UnlessDeclared = refusal.Code == finding.NoFunction
+		refusal.UnlessDeclared = refusal.Code == warning.NoFunction
 		r.Refusal = refusal
 	case call != nil && fold != nil:
 		warning, err := jsonfit.CheckFold(jsonfit.Function{Name: q.Call, Signature: call}, jsonfit.Function{Name: q.FoldCall, Signature: fold})
@@ -92,17 +92,17 @@ func OfCompiler(err error) *api.Finding {
 	var code string
 	switch {
 	case errors.As(err, new(*namespace.CompileError)):
-		code = finding.Compile
+		code = warning.CompileCode
 	case errors.As(err, new(*namespace.NotAllowedError)):
-		code = finding.NotAllowed
+		code = warning.NotAllowedCode
 	case errors.As(err, new(*namespace.LimitError)):
-		code = finding.Limit
+		code = warning.LimitCode
 	case errors.As(err, new(*namespace.EngineError)):
-		code = finding.Engine
+		code = warning.EngineCode
 	default:
 		return nil
 	}
-	return finding.Refusal(code, "", "%v", err)
+	return warning.Refusal(code, "", "%v", err)
 }
 
 // function returns the type of a function that farm can call. The empty name has neither a type nor a refusal.
@@ -113,20 +113,20 @@ func function(pkg *types.Package, name string) (*types.Signature, *api.Finding) 
 	f, ok := pkg.Scope().Lookup(name).(*types.Func)
 	switch {
 	case !ok:
-		return nil, finding.Refusal(finding.NoFunction, name, "the source declares no function %s that can be called", name)
+		return nil, warning.Refusal(warning.NoFunction, name, "the source declares no function %s that can be called", name)
 	case jsonfit.TakesContext(f.Signature()):
-		return nil, finding.Refusal(finding.TakesContext, name, "%s takes a context.Context, which farm gives only to programs: remove the parameter", name)
+		return nil, warning.Refusal(warning.TakesContext, name, "%s takes a context.Context, which farm gives only to programs: remove the parameter", name)
 	}
 	return f.Signature(), nil
 }
 
 // OfFold returns the results of jsonfit.CheckFold as findings.
-func OfFold(fold, warning string, err error) (warnings []*api.Finding, refusal *api.Finding) {
+func OfFold(fold, message string, err error) (warnings []*api.Finding, refusal *api.Finding) {
 	switch {
 	case err != nil:
-		return nil, finding.Refusal(finding.FoldTypes, fold, "%v", err)
-	case warning != "":
-		return []*api.Finding{finding.Warning(finding.FoldJSON, fold, "%s", warning)}, nil
+		return nil, warning.Refusal(warning.FoldTypes, fold, "%v", err)
+	case message != "":
+		return []*api.Finding{warning.Finding(warning.FoldJSON, fold, "%s", message)}, nil
 	}
 	return nil, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/api"
 	_ "farm/internal/testutil/seeds"
-	"farm/internal/work/finding"
+	"farm/internal/work/warning"
 )
 
 // A struct without exported fields is reported wherever the JSON of a result contains it.
@@ -31,7 +31,7 @@ var _ time.Time
 			want = want && !strings.Contains(around, "f T")
 		}
 		report := Check(&api.CheckCode{Source: declarations + "func F(int) (r " + result + ", err error) { return }", Call: "F"})
-		if report.Refusal != nil || slices.Contains(codes(report), finding.HiddenResult) != want {
+		if report.Refusal != nil || slices.Contains(codes(report), warning.HiddenResult) != want {
 			r.Fatalf("%s: %v", result, report.Findings())
 		}
 	})

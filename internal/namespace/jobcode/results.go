@@ -8,7 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/text/jsonfields"
 	"farm/internal/base/text/jsonfit"
-	"farm/internal/work/finding"
+	"farm/internal/work/warning"
 )
 
 // ExportAdvice is the remedy for a result without exported fields.
@@ -17,24 +17,24 @@ const ExportAdvice = "JSON has only the fields whose names begin with a capital 
 // OfResults returns the findings about what the results of a function lack. Data that their JSON would lose refuses a new job,
 // unless the results are for a fold, which gets them whole.
 func OfResults(call string, sig *types.Signature, folded bool) (warnings []*api.Finding) {
-	lacks := finding.RefusalOfNew
+	lacks := warning.RefusalOfNew
 	if folded {
-		lacks = finding.Warning
+		lacks = warning.Finding
 	}
 	if t := jsonfit.ConcreteError(sig); t != nil {
-		warnings = append(warnings, finding.Warning(finding.ConcreteError, call, "%s returns %s, which counts as its error: it is not part of the results, "+
+		warnings = append(warnings, warning.Finding(warning.ConcreteError, call, "%s returns %s, which counts as its error: it is not part of the results, "+
 			"and an input fails unless it is nil; declare that result as error to remove this message", call, types.TypeString(t, unlessMain)))
 	}
 	for _, result := range jsonfit.Values(sig) {
 		if t := hiddenStruct(result.Type(), map[types.Type]bool{}); t != nil {
 			name := types.TypeString(t, unlessMain)
-			warnings = append(warnings, lacks(finding.HiddenResult, call, "%s has no exported field, so it is {} in the results of %s: %s. "+
+			warnings = append(warnings, lacks(warning.HiddenResult, call, "%s has no exported field, so it is {} in the results of %s: %s. "+
 				"Rename the fields, or return a type of your own with the data", name, call, ExportAdvice))
 			break
 		}
 	}
 	if omitted := jsonfit.Omitted(sig); omitted != "" {
-		warnings = append(warnings, lacks(finding.OmittedField, call, "in the results of %s, %s", call, omitted))
+		warnings = append(warnings, lacks(warning.OmittedField, call, "in the results of %s, %s", call, omitted))
 	}
 	return warnings
 }

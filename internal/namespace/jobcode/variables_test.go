@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/namespace"
-	"farm/internal/work/finding"
+	"farm/internal/work/warning"
 )
 
 // A case has the changed variables, the imports and the source. A semicolon before a declaration stands for a new line.
@@ -159,7 +159,7 @@ func namedIn(f *api.Finding) string {
 func TestChangedVariables(t *testing.T) {
 	for _, c := range append(changing, harmless...) {
 		report := Check(&api.CheckCode{Source: c.cell(), Call: "F"})
-		if report.Refusal.GetCode() == finding.NotAllowed && strings.Contains(c.imports, "gonum") { // this build lacks it
+		if report.Refusal.GetCode() == warning.NotAllowedCode && strings.Contains(c.imports, "gonum") { // this build lacks it
 			continue
 		}
 		got := report.Refusal.GetMessage()

@@ -12,7 +12,6 @@ import (
 
 	"farm/internal/namespace/internal/item"
 	"farm/internal/value"
-	"farm/internal/value/checkpoint"
 )
 
 // An attempt that continues from a checkpoint skips the code before it. That is only right if the skipped code
@@ -100,7 +99,7 @@ func (s *hostPackages) saveCheckpoint(v any) error {
 	}
 	var data []byte
 	if err == nil {
-		data, err = checkpoint.Encode(v)
+		data, err = value.EncodeCheckpoint(v)
 	}
 	if err == nil {
 		err = scope.tx.live.opt.SaveCheckpoint(scope.ctx, scope.input, data)
@@ -111,7 +110,7 @@ func (s *hostPackages) saveCheckpoint(v any) error {
 // loadCheckpoint is farm.LoadCheckpoint.
 func (s *hostPackages) loadCheckpoint(v any) (bool, error) {
 	s.ownTask()
-	if err := checkpoint.CheckTarget(v); err != nil {
+	if err := value.CheckCheckpointTarget(v); err != nil {
 		return false, checkpointError("LoadCheckpoint", err)
 	}
 	c := &s.submissions.Load().checkpointLink
@@ -126,7 +125,7 @@ func (s *hostPackages) loadCheckpoint(v any) (bool, error) {
 	}
 	data, err := scope.tx.live.opt.LoadCheckpoint(scope.ctx, scope.input)
 	if err == nil && len(data) > 0 {
-		err = checkpoint.Decode(data, v)
+		err = value.DecodeCheckpoint(data, v)
 	}
 	return err == nil && len(data) > 0, checkpointError("LoadCheckpoint", err)
 }

@@ -13,7 +13,6 @@ import (
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/internal/farm"
 	"farm/internal/value"
-	"farm/internal/value/numbers"
 )
 
 // A message carries each argument as an encoded value, which the receiver converts to the type of its parameter. The
@@ -62,7 +61,7 @@ func (s *submissions) withoutBoxes(arg any) any {
 
 // sentNumbers is a large slice of numbers in its two forms.
 type sentNumbers struct {
-	numbers.Encoding
+	value.NumbersEncoding
 	json []byte
 }
 
@@ -72,8 +71,8 @@ func (s *submissions) encodeOnce(arg any) (encoded, j []byte, err error) {
 		return last.Bytes, last.json, nil
 	}
 	encoded, j, err = s.encodeArgument(arg)
-	if err == nil && numbers.Memory(arg) != nil {
-		s.lastNumbers.Store(&sentNumbers{numbers.EncodingOf(arg, encoded), j})
+	if err == nil && value.NumbersMemory(arg) != nil {
+		s.lastNumbers.Store(&sentNumbers{value.NumbersEncodingOf(arg, encoded), j})
 	}
 	return encoded, j, err
 }

@@ -6,7 +6,7 @@ import (
 	"go/types"
 	"reflect"
 
-	"farm/internal/base/wire/exact"
+	"farm/internal/base/wire/frame"
 	ns "farm/internal/namespace"
 	"farm/internal/value"
 	"farm/internal/value/arguments"
@@ -48,7 +48,7 @@ func (b *batch) setProducts(ctx context.Context, index int) error {
 	for _, v := range b.unit.In {
 		parameters = append(parameters, b.inst.vars[v.Name].v)
 	}
-	for x := range exact.Targets(input.Exact, parameters) {
+	for x := range frame.ExactTargets(input.Exact, parameters) {
 		to := value.Root{Name: "argument", Type: elementType(b.unit.In[x.Parameter].Type, x.Depth), Value: x.Value}
 		if b.setExactly(to.Type, to.Value, x.Unit) || !value.SharesUnexported(x.Unit, to) { // another type keeps its JSON
 			continue

@@ -13,13 +13,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/base/sys/watchdog"
+	"farm/internal/base/process"
 	"farm/internal/engine/cell"
 	ns "farm/internal/namespace"
 )
 
 // goroutineGrace is the time that goroutines of a cell have to end after the cell has
-// returned. watchdog.Grace extends it for goroutines that run or are ready to run.
+// returned. process.AfterGrace extends it for goroutines that run or are ready to run.
 const goroutineGrace = 100 * time.Millisecond
 
 // interpreterHost provides the compiled functions that interpreted code can call: package
@@ -457,7 +457,7 @@ func (h *interpreterHost) waitGoroutines(count func() int) error {
 			return &ns.GoroutineError{Count: n}
 		case over == nil:
 			over = make(chan struct{})
-			defer watchdog.Grace(goroutineGrace, func() { close(over) })()
+			defer process.AfterGrace(goroutineGrace, func() { close(over) })()
 		}
 		select {
 		case <-h.idle:

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/userpackage"
 	"farm/internal/program/protocol"
 )

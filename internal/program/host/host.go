@@ -21,7 +21,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/base/sys/quietpipe"
+	"farm/internal/base/process/quietpipe"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"farm/internal/program/protocol"
-	"farm/internal/value/numbers"
+	"farm/internal/value"
 )
 
 // This file checks and encodes messages, for a worker and for a unit test alike.
@@ -35,7 +35,7 @@ type encodedCall struct {
 	function  reflect.Value // invalid if the call has only a name, which this program does not know
 	isTyped   bool          // the call has a method expression
 	values    []any
-	arguments [][]byte // of the values; before encodeRest, it is nil for each value with numbers.Memory
+	arguments [][]byte // of the values; before encodeRest, it is nil for each value with value.NumbersMemory
 	misfit    string   // see protocol.Envelope
 }
 
@@ -59,7 +59,7 @@ func (c Call) encode(isReply bool) (e encodedCall, err error) {
 		return e, err
 	}
 	e.values, e.arguments = c.Arguments, make([][]byte, len(c.Arguments))
-	if err := e.encodeUnless(func(v any) bool { return numbers.Memory(v) != nil }); err != nil {
+	if err := e.encodeUnless(func(v any) bool { return value.NumbersMemory(v) != nil }); err != nil {
 		return e, err
 	}
 	e.function = reflect.ValueOf(c.Method)

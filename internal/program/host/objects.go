@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/program/protocol"
 	"farm/internal/value"
 )

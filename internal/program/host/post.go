@@ -10,11 +10,10 @@ import (
 	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"
 	"farm/internal/value"
-	"farm/internal/value/numbers"
 )
 
 const (
-	// numbersHeader exceeds the bytes that the encoding of a slice adds to its numbers.Memory.
+	// numbersHeader exceeds the bytes that the encoding of a slice adds to its value.NumbersMemory.
 	numbersHeader = 256
 	// maxWaitingPosts is the size beyond which posts no longer wait for a later frame, in bytes.
 	maxWaitingPosts = 32 << 10
@@ -27,7 +26,7 @@ type posted struct{ count, bytes int }
 
 // lastArgument is the argument that the last post had in one position.
 type lastArgument struct {
-	numbers.Encoding
+	value.NumbersEncoding
 	isKnown bool // the present call has posted it, so the worker has it too
 }
 
@@ -79,7 +78,7 @@ func (e *encodedCall) greatestSize() (size int) {
 	for i, encoded := range e.arguments {
 		size += len(encoded)
 		if encoded == nil {
-			size += numbersHeader + len(numbers.Memory(e.values[i]))
+			size += numbersHeader + len(value.NumbersMemory(e.values[i]))
 		}
 	}
 	return size
@@ -90,12 +89,12 @@ func (a *lastArgument) replace(v any, encoded []byte) (repeats bool) {
 	switch {
 	case encoded != nil:
 		repeats = bytes.Equal(a.Bytes, encoded)
-		a.Encoding = numbers.Encoding{Bytes: encoded}
+		a.NumbersEncoding = value.NumbersEncoding{Bytes: encoded}
 	case a.isKnown && a.Is(v):
 		repeats = true
 	case !a.Overwrite(v):
 		encoded, _ = value.Exact.Encode(reflect.ValueOf(v)) // numbers within the limit of posts always have an encoding
-		a.Encoding = numbers.EncodingOf(v, encoded)
+		a.NumbersEncoding = value.NumbersEncodingOf(v, encoded)
 	}
 	repeats = repeats && a.isKnown
 	a.isKnown = true

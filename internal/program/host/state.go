@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/changes"
 	"farm/internal/base/wire/frame"

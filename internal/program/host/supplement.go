@@ -1,7 +1,7 @@
 package host
 
 import (
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/wire"
 	"farm/internal/program/protocol"
 )

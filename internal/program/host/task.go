@@ -12,7 +12,7 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/command/argv"
 	"farm/internal/program/protocol"
-	"farm/internal/value/checkpoint"
+	"farm/internal/value"
 )
 
 // progressInterval is the minimum time between two reports of progress.
@@ -124,7 +124,7 @@ func (t *Task) SaveCheckpoint(v any) error {
 	if t.Method != nil {
 		return errors.New("a later attempt would lack the changes of the fields: divide the work of a method into several calls")
 	}
-	data, err := checkpoint.Encode(v)
+	data, err := value.EncodeCheckpoint(v)
 	if err == nil && worker != nil {
 		_, err = t.call(protocol.FrameCheckpoint, data)
 	}
@@ -133,14 +133,14 @@ func (t *Task) SaveCheckpoint(v any) error {
 
 // LoadCheckpoint loads the checkpoint of the present input, and reports whether there is one.
 func (t *Task) LoadCheckpoint(v any) (bool, error) {
-	if err := checkpoint.CheckTarget(v); err != nil || worker == nil {
+	if err := value.CheckCheckpointTarget(v); err != nil || worker == nil {
 		return false, err
 	}
 	data, err := t.call(protocol.FrameCheckpoint, nil)
 	if err != nil || len(data) == 0 {
 		return false, err
 	}
-	err = checkpoint.Decode(data, v)
+	err = value.DecodeCheckpoint(data, v)
 	return err == nil, err
 }
 

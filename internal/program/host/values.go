@@ -12,7 +12,7 @@ import (
 	"farm/internal/base/text/directjson"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/base/userpackage"
-	"farm/internal/base/wire/exact"
+	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"
 	"farm/internal/value"
 )
@@ -148,7 +148,7 @@ func (c *caller) call(input []byte) protocol.Result {
 	if err := c.setArgs(input); err != nil {
 		return protocol.Result{Error: clip(badValue + ": " + err.Error())}
 	}
-	for x := range exact.Targets(c.exact, c.args) {
+	for x := range frame.ExactTargets(c.exact, c.args) {
 		decoded := reflect.New(x.Value.Type()).Elem()
 		to := value.Root{Name: "result", Value: decoded}
 		if value.Decode(x.Unit, []value.Root{to}, value.CodecLimits{}) != nil {

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"sync"
 
-	"farm/internal/value/unsent"
+	"farm/internal/value"
 )
 
 // warnedOfTypes has the texts that warnOfType has printed. The types of the program limit their number.
@@ -21,7 +21,7 @@ func warnOfType(text string) {
 
 // warnOfUnsent names a field with data that the tag `farm:"-"` keeps out of an argument or a result.
 func warnOfUnsent(what string, v reflect.Value) {
-	if warning := unsent.Warning(what, v); warning != "" {
+	if warning := value.UnsentWarning(what, v); warning != "" {
 		warnOfType(warning)
 	}
 }

@@ -3,7 +3,7 @@ package protocol
 import (
 	"time"
 
-	"farm/internal/base/sys/quietpipe"
+	"farm/internal/base/process/quietpipe"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
 )

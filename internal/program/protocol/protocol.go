@@ -185,7 +185,7 @@ type Request struct {
 
 	Call    string
 	Inputs  [][]byte // JSON; without any, a function without parameters is called once
-	Exact   [][]byte // for the first inputs of a stage: a list of package exact, which can be empty
+	Exact   [][]byte // for the first inputs of a stage: a list of frame.AppendExact, which can be empty
 	Skipped int      // inputs of the task that other processes have answered
 	ForFold bool     // a fold gets the results
 	Strict  bool     // refuse JSON with fields that a type lacks

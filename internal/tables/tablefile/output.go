@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/base/sys/atomicfile"
+	"farm/internal/base/disk/atomicfile"
 	"farm/internal/base/text/present"
 	"farm/internal/tables/codecs"
 	"farm/internal/tables/records"

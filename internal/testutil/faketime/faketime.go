@@ -20,8 +20,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"farm/internal/base/clock"
 	"farm/internal/base/net/hosts"
-	"farm/internal/base/sys/clock"
 	"farm/internal/testutil/memnet"
 	"farm/internal/testutil/tier"
 )

@@ -11,7 +11,7 @@ import (
 
 	"farm/internal/base/text/plainjson"
 	"farm/internal/base/wire"
-	"farm/internal/base/wire/exact"
+	"farm/internal/base/wire/frame"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
 )
@@ -19,7 +19,7 @@ import (
 // Input has the arguments of one call.
 type Input struct {
 	JSON  []byte // one value, or an array if there are several arguments
-	Exact []byte // a list of package exact; usually nil
+	Exact []byte // a list of frame.AppendExact; usually nil
 }
 
 // Converter converts the inputs of one task. It is not safe for concurrent use.
@@ -119,12 +119,12 @@ func (c *Converter) add(in *Input, r *wire.Reader, t *records.Type, argument, el
 	}
 	in.JSON = append(withComma(in.JSON), j...)
 	if isOneValue := t == nil || !t.Tuple; isOneValue && len(unit) > 0 {
-		in.Exact = exact.Append(in.Exact, c.pathOf(argument, element), unit)
+		in.Exact = frame.AppendExact(in.Exact, c.pathOf(argument, element), unit)
 	}
 	return nil
 }
 
-// pathOf returns the place of a result, as package exact names it.
+// pathOf returns the place of a result, as frame.AppendExact names it.
 func (c *Converter) pathOf(argument, element int) (path []int) {
 	if len(c.types) > 1 && (c.parameters == nil || !c.parameters.Tuple) { // one parameter has all arguments
 		path = append(path, 0)

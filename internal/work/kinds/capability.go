@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A capability is a string that a worker has and a task needs. Package label converts labels to capabilities.
+// A capability is a string that a worker has and a task needs. LabelCapabilities converts labels to capabilities.
 
 // HandlerPrefix begins the capability that names a handler.
 const HandlerPrefix = "handler:"

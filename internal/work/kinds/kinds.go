@@ -1,6 +1,7 @@
 // Package kinds defines the kinds of work, such as cells and handlers. Each kind states the parts
 // that its tasks can have, the capability that a worker needs, the right that a token needs, and how
-// people see it. Tasks, jobs and schedules share these definitions.
+// people see it. Tasks, jobs and schedules share these definitions. The package also converts the
+// labels and grants of workers to capabilities.
 //
 // The scheduler uses this package, so it is pure, and the rules of a released kind never change. It
 // never runs anything: that is the job of a worker's executors.

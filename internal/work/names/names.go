@@ -1,4 +1,5 @@
 // Package names defines which names and IDs farm accepts, and explains why it refuses the others.
+// It also forms the IDs of tokens.
 //
 // The scheduler applies these rules, so a wider rule needs a new feature level.
 package names

@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/work/finding"
+	"farm/internal/work/warning"
 )
 
 // Program is the user's code after a type check, which can have had errors.
@@ -86,7 +86,7 @@ func (p Program) Check(function string) *api.Finding {
 	const text = "%s changes the package %s %s, so its results would depend on how farm divides the inputs. " +
 		"Use a local variable, and seed a generator from the input n: rng := rand.New(%s). " +
 		"If a variable cannot change a result, like a memo table, write the line %s above its declaration"
-	return finding.RefusalOfNew(finding.PackageVariables, function, text, function, noun, strings.Join(names, ", "), source, Mark)
+	return warning.RefusalOfNew(warning.PackageVariables, function, text, function, noun, strings.Join(names, ", "), source, Mark)
 }
 
 // changes returns the variables that a call of a function changes.

@@ -1,6 +1,6 @@
 // Package resources describes what a worker offers and what a task asks for: CPUs, memory, and counted
 // resources such as GPUs. It has their limits, their texts, and the rule that decides whether an attempt
-// fits beside others (see Sum).
+// fits beside others (see Sum). It also estimates the cost of moving a namespace.
 //
 // The scheduler applies these rules, so a change needs a new feature level.
 package resources

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
 )
 
@@ -64,7 +64,7 @@ func textOf(f reflect.Value) string {
 	case []string:
 		return strings.Join(v, ", ")
 	case map[string]string:
-		return strings.Join(label.Format(v), ",")
+		return strings.Join(kinds.FormatLabels(v), ",")
 	case map[string]int:
 		return strings.Join(resources.FormatCounted(Counts[uint32](v)), ",")
 	case int64:

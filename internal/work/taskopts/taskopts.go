@@ -3,6 +3,9 @@
 // checks, copies, compares and shows the options by these rows, and fills in the defaults.
 // Each struct that carries an option has a field with the name of its row.
 //
+// Some options travel in the context of a request instead, because only farm's own interfaces set
+// them: that the caller waits, the default engine, and that the code has been checked.
+//
 // The package never contacts the farm. Only the farm can check options that depend on its
 // state, for example whether a dependency exists.
 package taskopts
@@ -19,7 +22,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 )
 
 // Defaults for the wait before a retry.
@@ -73,7 +76,7 @@ func (o *Values) Check() error {
 		return optionError("AfterWhen", "%q is unknown: use all, any or finished", o.AfterWhen)
 	}
 	for k, v := range o.Labels {
-		if err := label.Check(k, v); err != nil {
+		if err := kinds.CheckLabel(k, v); err != nil {
 			return optionError("Labels", "%v", err)
 		}
 	}
@@ -150,7 +153,7 @@ func (o *Values) FillRequest(s *api.Submit) error {
 	toRequest.Copy(s, o)
 	first, most := o.backoffRange()
 	s.Backoff, s.BackoffMax = int64(first), int64(most)
-	s.Timeout, s.Needs, s.Resources = int64(o.timeout()), label.Capabilities(o.Labels), Counts[uint32](o.Resources)
+	s.Timeout, s.Needs, s.Resources = int64(o.timeout()), kinds.LabelCapabilities(o.Labels), Counts[uint32](o.Resources)
 	if u := o.Unique; u.Key != "" {
 		s.Unique = &api.Unique{Key: u.Key, While: u.While, Period: int64(u.For)}
 		if u.For == 0 {
@@ -179,7 +182,7 @@ func FromRequest(s *api.Submit) (o Values) {
 	}
 	fromRequest.Copy(&o, s)
 	o.Resources = Counts[int](s.Resources)
-	if labels, _ := label.SplitCapabilities(s.Needs); len(labels) > 0 {
+	if labels, _ := kinds.SplitCapabilities(s.Needs); len(labels) > 0 {
 		o.Labels = labels
 	}
 	if u := s.GetUnique(); u != nil {

@@ -11,8 +11,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"farm/internal/base/sys/boltfile"
-	"farm/internal/base/sys/durable"
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/boltfile"
 )
 
 // boltStore keeps the log and the stable values in one bbolt file. Each write is synced.
@@ -87,7 +87,7 @@ func (s *boltStore) shrink(skipped func(error)) error {
 	if err := os.Rename(temporary, s.path); err != nil {
 		return err
 	}
-	if err := durable.SyncFolder(filepath.Dir(s.path)); err != nil {
+	if err := disk.SyncFolder(filepath.Dir(s.path)); err != nil {
 		return err
 	}
 	return s.open()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/watchdog"
+	"farm/internal/base/process"
 )
 
 // raft's main loop answers no heartbeat while it stores entries, waits for the state machine, or receives and
@@ -100,7 +100,7 @@ func (s *installation) stuck(begun time.Time) bool {
 	}
 	if s.received.Load() == s.size {
 		// The state machine now loads the state, which shows no progress and can read all of it from the disk.
-		limit += watchdog.WriteAllowance(int(s.size))
+		limit += process.WriteAllowance(int(s.size))
 	}
 	return time.Since(progress) > limit
 }

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/base/sys/boltfile"
+	"farm/internal/base/disk/boltfile"
 )
 
 // The buckets of raft-boltdb.

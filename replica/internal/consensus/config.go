@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/replica/internal/logtypes"
 )
 

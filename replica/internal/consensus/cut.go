@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"farm/internal/base/sys/watchdog"
+	"farm/internal/base/process"
 )
 
 // raft cuts the log by the number of entries. The node also cuts it by bytes, because one entry can
@@ -137,7 +137,7 @@ func (r *Raft) shrinkBolt(s *boltStore, through uint64) error {
 		return err
 	}
 	skipped := func(err error) { r.config.Logger.Warn("could not make the log file smaller", "error", err) }
-	return r.guard.write(watchdog.WriteAllowance(boltCopy), func() error { return s.shrink(skipped) }, "shrinking %s", s.path)
+	return r.guard.write(process.WriteAllowance(boltCopy), func() error { return s.shrink(skipped) }, "shrinking %s", s.path)
 }
 
 // cutAtSnapshot deletes the entries that an installed snapshot replaces. They may differ from the

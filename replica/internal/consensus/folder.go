@@ -11,8 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"farm/internal/base/sys/durable"
-	"farm/internal/base/sys/filelock"
+	"farm/internal/base/disk"
 )
 
 const (
@@ -38,7 +37,7 @@ type folder struct {
 // openFolder locks dir and opens its log store. If kind is empty, it opens the kind that dir
 // contains.
 func openFolder(dir, kind string, log hclog.Logger) (*folder, error) {
-	if err := durable.MkdirAll(dir); err != nil {
+	if err := disk.MkdirAllSynced(dir); err != nil {
 		return nil, fmt.Errorf("consensus: %w", err)
 	}
 	lock, err := lockFolder(dir)
@@ -70,11 +69,11 @@ func lockFolder(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("consensus: %w", err)
 	}
-	if err = filelock.Await(f, lockTimeout); err == nil {
+	if err = disk.AwaitLock(f, lockTimeout); err == nil {
 		return f, nil
 	}
 	_ = f.Close() // nothing was written
-	if errors.Is(err, filelock.ErrHeld) {
+	if errors.Is(err, disk.ErrLocked) {
 		return nil, fmt.Errorf("%w: %s", ErrLocked, dir)
 	}
 	return nil, fmt.Errorf("consensus: %w", err)
@@ -88,7 +87,7 @@ func resolveKind(dir, asked string) (string, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		setDefault(&asked, LogStoreWAL)
-		return asked, durable.WriteFile(path, []byte(asked+"\n"))
+		return asked, disk.WriteSynced(path, []byte(asked+"\n"))
 	}
 	if err != nil {
 		return "", fmt.Errorf("consensus: %w", err)

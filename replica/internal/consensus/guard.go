@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/failpoint"
-	"farm/internal/base/sys/watchdog"
+	"farm/internal/base/failpoint"
+	"farm/internal/base/process"
 )
 
 const (
@@ -131,7 +131,7 @@ func (g *guard) write(extra time.Duration, do func() error, what string, args ..
 		return err
 	}
 	limit := g.limit + extra
-	stop := watchdog.Watch(limit, func() {
+	stop := process.WatchCall(limit, func() {
 		_ = g.fail(fmt.Errorf("%w: %s took longer than %v", ErrStalled, fmt.Sprintf(what, args...), limit))
 	})
 	err := do()
@@ -163,7 +163,7 @@ func (g *guard) StoreLogs(logs []*raft.Log) error {
 	if g.onWrite != nil {
 		defer func(start time.Time) { g.onWrite(time.Since(start)) }(time.Now())
 	}
-	return g.write(watchdog.WriteAllowance(bytes), func() error {
+	return g.write(process.WriteAllowance(bytes), func() error {
 		if err := failpoint.Err("log.before-write"); err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/cpuload"
+	"farm/internal/base/process"
 	"farm/replica/internal/logtypes"
 )
 
@@ -74,7 +74,7 @@ func newProposer(c Config, apply func([]byte) raft.ApplyFuture, fatal func(error
 		slots:    make(chan struct{}, c.MaxInFlight),
 		flights:  make(chan *flight, c.MaxInFlight),
 		closing:  make(chan struct{}),
-		busy:     new(cpuload.Gauge).Busy,
+		busy:     new(process.CPULoad).Busy,
 		filling:  &buffer{},
 		inFlight: map[*flight]struct{}{},
 	}

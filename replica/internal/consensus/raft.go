@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 )
 
 const (
@@ -165,7 +165,7 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 		return err
 	}
 	writes := &overlap{guard: r.guard, replicates: r.replicates, spawn: r.loops.Go}
-	cached := newCache(writes, cachedEntries, int(min(cachedBytes, budget.PartOfMemory(cachePart))))
+	cached := newCache(writes, cachedEntries, int(min(cachedBytes, memory.PartOfLimit(cachePart))))
 	if r.log, err = openSizedLog(cached, state, r.config.hooks.keptBytes); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/watchdog"
+	"farm/internal/base/process"
 )
 
 const (
@@ -129,7 +129,7 @@ type snapshotData struct {
 // Read implements io.Reader.
 func (s snapshotData) Read(p []byte) (int, error) {
 	// A deadline would also expire while this process is paused.
-	stop := watchdog.Watch(rpcTimeout, func() { _ = s.conn.Close() })
+	stop := process.WatchCall(rpcTimeout, func() { _ = s.conn.Close() })
 	defer stop()
 	return s.data.Read(p)
 }

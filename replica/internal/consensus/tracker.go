@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 )
 
 // tracker is the state machine that raft calls. It counts entries after Config.FSM has applied

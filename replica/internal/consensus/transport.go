@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/base/net/hosts"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 )
 
 const (

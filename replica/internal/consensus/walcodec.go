@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftwal "github.com/hashicorp/raft-wal"
 
-	"farm/internal/base/sys/scratch"
+	"farm/internal/base/memory"
 )
 
 // leanCodec is raft-wal's own codec, but encodes into borrowed memory. raft-wal passes a new buffer for each
@@ -17,7 +17,7 @@ type leanCodec struct {
 	raftwal.BinaryCodec
 
 	storing sync.Mutex // held during StoreLogs
-	space   scratch.Space
+	space   memory.Scratch
 }
 
 // Encode implements raftwal.Codec.

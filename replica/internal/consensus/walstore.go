@@ -13,7 +13,7 @@ import (
 	raftwal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
 
-	"farm/internal/base/sys/durable"
+	"farm/internal/base/disk"
 	_ "farm/replica/internal/consensus/internal/stdlog" // undoes a side effect of importing raft-wal
 )
 
@@ -28,7 +28,7 @@ type walStore struct {
 }
 
 func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
-	if err := durable.MkdirAll(dir); err != nil {
+	if err := disk.MkdirAllSynced(dir); err != nil {
 		return nil, err
 	}
 	err := checkBolt(filepath.Join(dir, metadb.FileName), bucketChecks{
@@ -44,7 +44,7 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 	}
 	// raft-wal syncs the name of a new segment together with its first entries, but not if the WAL
 	// was closed and opened again before.
-	if err := durable.SyncFolder(dir); err != nil {
+	if err := disk.SyncFolder(dir); err != nil {
 		return nil, errors.Join(err, meta.Close())
 	}
 	w, err := raftwal.Open(dir,

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

@@ -3,7 +3,7 @@ package copies
 import (
 	"path/filepath"
 
-	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/scheduler"

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"farm/internal/api"
+	"farm/internal/base/failpoint"
 	"farm/internal/base/net/slowlink"
-	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/replica/internal/consensus"

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/replica/internal/leases"
 	"farm/scheduler"
 )

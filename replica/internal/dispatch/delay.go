@@ -4,8 +4,8 @@ import (
 	"runtime"
 	"time"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
-	"farm/internal/base/net/pace"
 	"farm/replica/internal/leases"
 	"farm/scheduler"
 )
@@ -53,7 +53,7 @@ func (d *Dispatcher) checkLeases(c *leaseClock) (out []scheduler.Command) {
 		if c.delay > 0 {
 			d.roster.AddSuspension(c.delay)
 		}
-		c.delay, c.wait = 0, pace.Factor(len(s.Workers()))
+		c.delay, c.wait = 0, leaderstream.Pace(len(s.Workers()))
 		out = d.roster.Review(s, now, d.store.Clock.LogTime())
 	})
 	return out

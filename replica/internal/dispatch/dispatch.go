@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/replica/internal/leases"
@@ -42,7 +42,7 @@ type Dispatcher struct {
 	log       *slog.Logger
 	heartbeat time.Duration // time after which the others replace a silent leader
 
-	slow  slow.Watch
+	slow  warning.SlowWatch
 	Reads *reads.Table
 
 	receivers reads.Receivers

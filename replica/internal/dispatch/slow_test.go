@@ -6,7 +6,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/wire/changes"
 	"farm/internal/work/kinds"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 )
 
 func TestReturnedErrorsCountAsSlow(t *testing.T) {
@@ -14,7 +14,7 @@ func TestReturnedErrorsCountAsSlow(t *testing.T) {
 		var d Dispatcher
 		steps := []*api.SlowStep{{Namespace: "shop", Variable: "Items", Cause: string(changes.Decoded)}}
 		c := &api.Complete{Ending: api.Ending_FAILURE, Outcome: &api.Outcome{Slow: steps, Error: &api.TaskError{Kind: kind}}}
-		for range slow.Repeats {
+		for range warning.SlowRepeats {
 			d.warnIfSlow(c)
 		}
 		if (c.Outcome.Notice != "") != warns {

@@ -14,10 +14,10 @@ import (
 
 	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
+	"farm/internal/base/failpoint"
 	"farm/internal/base/net/slowlink"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/names"
-	"farm/internal/work/product"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/leases"
@@ -230,7 +230,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 func (x *session) answerProductRequests(requests []*api.ProductRequest) {
 	for i, q := range requests {
 		reply := &api.ProductReply{Number: q.Number}
-		if i < product.MaxPageRequests {
+		if i < mapjob.MaxPageRequests {
 			x.d.store.FSM.View(func(s *scheduler.State) { reply.Products = x.Products(s, q) })
 		}
 		x.Push(&api.Instruction{Do: &api.Instruction_Products{Products: reply}})

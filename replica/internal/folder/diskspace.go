@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"farm/fsm"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/base/sys/durable"
+	"farm/internal/base/disk"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/security"
 	"farm/scheduler"
@@ -33,7 +33,7 @@ type Folder struct {
 // Open locks a data folder for a node. If the folder or its identity is missing, Open
 // creates it, with the given ID or with a random one. Only tests pass another function than FileSystem.
 func Open(dir, id string, fileSystem func(dir string) (free, size uint64, err error)) (*Folder, error) {
-	if err := durable.MkdirAll(dir); err != nil {
+	if err := disk.MkdirAllSynced(dir); err != nil {
 		return nil, err
 	}
 	lock, err := lockDir(dir)

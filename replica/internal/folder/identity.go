@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 
 	"farm/fsm"
-	"farm/internal/base/sys/durable"
+	"farm/internal/base/disk"
 	"farm/scheduler"
 )
 
@@ -112,7 +112,7 @@ func writeIdentity(path string, me identity) error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(path, append(b, '\n'))
+	return disk.WriteSynced(path, append(b, '\n'))
 }
 
 func randomHex(n int) string {

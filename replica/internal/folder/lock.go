@@ -8,8 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/base/sys/filelock"
-	"farm/internal/base/sys/owner"
+	"farm/internal/base/disk"
 )
 
 const (
@@ -24,21 +23,21 @@ const (
 type folderLock struct {
 	file  *os.File
 	Dir   string
-	owner owner.User
+	owner disk.Owner
 }
 
 // lockDir locks a data folder for this process.
 func lockDir(dir string) (*folderLock, error) {
-	l := &folderLock{Dir: dir, owner: owner.Of(dir, identityPath(dir))} // a mount point can belong to root
+	l := &folderLock{Dir: dir, owner: disk.OwnerOf(dir, identityPath(dir))} // a mount point can belong to root
 	var err error
 	if l.file, err = os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600); err != nil {
 		return nil, err
 	}
-	if err = filelock.Await(l.file, lockWait); err == nil {
+	if err = disk.AwaitLock(l.file, lockWait); err == nil {
 		return l, nil
 	}
 	_ = l.file.Close() // nothing was written
-	if errors.Is(err, filelock.ErrHeld) {
+	if errors.Is(err, disk.ErrLocked) {
 		return nil, fmt.Errorf("%w: %s", ErrDataInUse, dir)
 	}
 	return nil, err
@@ -61,5 +60,5 @@ func Locked(dir string) bool {
 		return false
 	}
 	defer f.Close()
-	return filelock.IsHeld(f)
+	return disk.IsLocked(f)
 }

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/base/sys/filelock"
+	"farm/internal/base/disk"
 )
 
 // ReadOnly is the data folder of a stopped node. No node can start from it until Close.
@@ -31,8 +31,8 @@ func OpenReadOnly(dir string) (*ReadOnly, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = filelock.Try(lock, filelock.Shared)
-	if errors.Is(err, filelock.ErrHeld) {
+	err = disk.TryLock(lock, disk.SharedLock)
+	if errors.Is(err, disk.ErrLocked) {
 		err = fmt.Errorf("%w: stop its node first", ErrDataInUse)
 	}
 	if err != nil {
@@ -46,5 +46,5 @@ func (f *ReadOnly) Close() error {
 	if f.lock == nil {
 		return nil
 	}
-	return filelock.Release(f.lock)
+	return disk.ReleaseLock(f.lock)
 }

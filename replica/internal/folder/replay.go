@@ -71,7 +71,7 @@ func after(state *raft.SnapshotMeta, visit func(*raft.Log) error) func(*raft.Log
 }
 
 // Rehearse tries the entries of EachPending in memory, and changes neither m nor its file. It returns
-// the index of the last entry that it has tried, or 0. If the scheduler panics, the error is a *bug.Error.
+// the index of the last entry that it has tried, or 0. If the scheduler panics, the error is a *problem.BugError.
 func Rehearse(ctx context.Context, raftDir string, m *fsm.Machine) (tried uint64, err error) {
 	var rehearsal *fsm.Machine
 	err = EachPending(ctx, raftDir, m, func(l *raft.Log) (err error) {

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"farm/fsm"
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/internal/credential"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
@@ -44,7 +44,7 @@ func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Res
 		return err
 	}
 	for _, line := range skipped.lines {
-		remark.Tell(ctx, line)
+		warning.Tell(ctx, line)
 	}
 	return nil
 }

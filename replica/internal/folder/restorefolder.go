@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"farm/fsm"
-	"farm/internal/base/sys/durable"
+	"farm/internal/base/disk"
 	"farm/replica/internal/security"
 )
 
@@ -31,7 +31,7 @@ func checkRestored(dir string) error {
 // fillFolder calls fill for a locked, empty data folder. No node starts from the folder's data unless
 // fill has succeeded, even after a crash.
 func fillFolder(dir string, fill func() error) error {
-	if err := durable.MkdirAll(dir); err != nil {
+	if err := disk.MkdirAllSynced(dir); err != nil {
 		return err
 	}
 	if err := checkEmpty(dir); err != nil { // before the lock, which leaves a file
@@ -46,17 +46,17 @@ func fillFolder(dir string, fill func() error) error {
 		return err
 	}
 	mark := filepath.Join(dir, restoringFile)
-	if err := errors.Join(durable.WriteFile(mark, nil), removeRestored(dir)); err != nil {
+	if err := errors.Join(disk.WriteSynced(mark, nil), removeRestored(dir)); err != nil {
 		return err
 	}
 	failure := fill()
 	if failure != nil {
 		err = removeRestored(dir)
 	}
-	if err := errors.Join(err, lock.KeepOwner(), durable.SyncFolder(dir)); err != nil {
+	if err := errors.Join(err, lock.KeepOwner(), disk.SyncFolder(dir)); err != nil {
 		return errors.Join(failure, err)
 	}
-	return errors.Join(failure, os.Remove(mark), durable.SyncFolder(dir))
+	return errors.Join(failure, os.Remove(mark), disk.SyncFolder(dir))
 }
 
 // isRestored reports whether Restore writes data to a file of this name.

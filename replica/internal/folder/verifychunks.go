@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"farm/fsm"
-	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"

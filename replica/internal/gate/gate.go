@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 )
 
 // Limits of strangers, which are connections that have not been admitted.

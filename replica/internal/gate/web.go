@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 )
 
 // MaxWebConnections is the number of connections at the port of an HTTP server. Another one

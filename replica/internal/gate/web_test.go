@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 )
 
 func TestNewWebConnectionReplacesOldest(t *testing.T) { overfillWeb(t, openfiles.Current().Web()) }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/moving"
+	"farm/internal/work/resources"
 	"farm/scheduler"
 )
 
@@ -62,7 +62,7 @@ func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
 		l.step(&scheduler.Submit{ID: id, Namespace: "n", Kind: scheduler.Run, Options: &scheduler.TaskOptions{Needs: []string{worker}}})
 		n := l.s.Namespace("n")
 		l.step(&scheduler.Complete{Task: id, Attempt: 1, Worker: worker, Incarnation: 1, Epoch: n.Epoch, BaseVersion: n.Version, Status: scheduler.Success,
-			Delta: scheduler.Delta{Put: []scheduler.Item{{Key: id, Value: make([]byte, moving.LargeBytes/2)}}}})
+			Delta: scheduler.Delta{Put: []scheduler.Item{{Key: id, Value: make([]byte, resources.CostlyMoveBytes/2)}}}})
 	}
 	pass := func(d time.Duration) {
 		l.now = l.now.Add(d)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/moving"
+	"farm/internal/work/resources"
 	"farm/scheduler"
 )
 
@@ -20,7 +20,7 @@ func (r *Roster) recordHolder(holder *Session, n *scheduler.NamespaceRecord) {
 		return
 	}
 	delete(holder.formerCopies, n.Name)
-	if n.Bytes < moving.LargeBytes {
+	if n.Bytes < resources.CostlyMoveBytes {
 		return
 	}
 	for _, x := range r.sessions { // the order does not matter

@@ -3,13 +3,13 @@ package leases
 import (
 	"time"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
-	"farm/internal/base/net/pace"
 	"farm/internal/chunk/transfer"
 	"farm/scheduler"
 )
 
-// Times applies to a farm with few workers. With more of them, package pace multiplies Beat and Lease, and
+// Times applies to a farm with few workers. With more of them, leaderstream.Pace multiplies Beat and Lease, and
 // workers that must connect at the same time get additional time.
 
 const (
@@ -27,7 +27,7 @@ func queueTime(workers int) time.Duration {
 
 // farmPace holds the periods that follow from the number of workers. It is zero at the start of a leadership.
 type farmPace struct {
-	factor    int           // see package pace
+	factor    int           // see leaderstream.Pace
 	firstTime time.Duration // time that workers have to connect with this leader
 	grace     time.Duration // Times.Grace, and time for the workers that are away at present
 }
@@ -45,9 +45,9 @@ type sessionPace struct {
 func (r *Roster) followWorkers(s *scheduler.State) {
 	workers := len(s.Workers())
 	if r.pace.firstTime == 0 { // a worker needs half of its lease to leave a silent leader
-		r.pace.firstTime = r.times.Lease*time.Duration(pace.Slowest(workers)) + queueTime(workers)
+		r.pace.firstTime = r.times.Lease*time.Duration(leaderstream.SlowestPace(workers)) + queueTime(workers)
 	}
-	r.pace.factor = pace.Next(r.pace.factor, workers)
+	r.pace.factor = leaderstream.NextPace(r.pace.factor, workers)
 }
 
 func (r *Roster) timesWith(factor int) *api.Welcome {

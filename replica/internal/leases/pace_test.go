@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
-	"farm/internal/base/net/pace"
 	"farm/scheduler"
 )
 
@@ -131,7 +131,7 @@ func TestManyBrokenStreamsHaveTimeToReturn(t *testing.T) {
 
 func TestNewLeaderWaitsLongerForManyWorkers(t *testing.T) {
 	l := newLeader(t)
-	all := l.joinMany(2 * pace.Few)
+	all := l.joinMany(2 * leaderstream.FewWorkers)
 	l.r.Lead(true, l.now)
 	l.wantList("within their lease", l.pass(2*times.Lease+queueTime(len(all)), nil))
 	if lost := l.pass(3*times.Lease, nil); len(lost) != len(all) {

@@ -10,7 +10,7 @@ import (
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/kinds"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -83,7 +83,7 @@ func readPage(s *scheduler.State, t *scheduler.TaskRecord, index int, feed *api.
 	next, end := first, feed.First+feed.Count
 	if feed.All && s.Job(feed.Job).Spawned > 0 && next < end {
 		const text = "job %s has tasks that its inputs have submitted, and their results would be missing: combine all results with a fold instead"
-		p.addError(product.Errorf(product.Unusable, text, feed.Job).TaskError)
+		p.addError(mapjob.InputErrorf(mapjob.Unusable, text, feed.Job).TaskError)
 		return p.ranges
 	}
 	for x := range s.Pipelines.Products(t, index, first) {
@@ -95,7 +95,7 @@ func readPage(s *scheduler.State, t *scheduler.TaskRecord, index int, feed *api.
 	}
 	if next < end {
 		const text = "the farm no longer keeps the result of input %d of job %s: repeat the pipeline"
-		p.addError(product.Errorf(product.Unusable, text, next, feed.Job).TaskError)
+		p.addError(mapjob.InputErrorf(mapjob.Unusable, text, next, feed.Job).TaskError)
 	}
 	return p.ranges
 }
@@ -129,10 +129,10 @@ func (p *page) add(x scheduler.Product) {
 	o := p.read(x.Task)
 	switch {
 	case x.Skip != "":
-		p.addError(&api.TaskError{Kind: product.Skipped, Message: x.Skip})
+		p.addError(&api.TaskError{Kind: mapjob.Skipped, Message: x.Skip})
 		return
 	case o == nil:
-		p.addError(product.Errorf(product.Unusable, "the farm cannot read the outcome of task %s: repeat the pipeline without --reuse", x.Task.ID).TaskError)
+		p.addError(mapjob.InputErrorf(mapjob.Unusable, "the farm cannot read the outcome of task %s: repeat the pipeline without --reuse", x.Task.ID).TaskError)
 		return
 	case x.Task != p.last:
 		p.begin(x, o)
@@ -143,7 +143,7 @@ func (p *page) add(x scheduler.Product) {
 		r.Partial = uint64(r.Count) < x.Task.InputSpan().Count
 		return
 	}
-	result := product.ResultAt(o, x.Index)
+	result := mapjob.ResultAt(o, x.Index)
 	result.AddTo(r.Results)
 	p.left.bytes -= len(result.JSON) + len(result.Exact) + len(result.Missing) + 2
 }

@@ -11,7 +11,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -87,7 +87,7 @@ func TestPagesAreBounded(t *testing.T) {
 			}
 			for _, r := range page {
 				for i := range int(r.Count) {
-					if got := product.ResultAt(r.Results, i).JSON; !bytes.Equal(got, resultAt(next, c.bytesEach)) {
+					if got := mapjob.ResultAt(r.Results, i).JSON; !bytes.Equal(got, resultAt(next, c.bytesEach)) {
 						t.Fatalf("%v: position %d has %s", c, next, got)
 					}
 					next++

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/logtime"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/clock"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/clock"
+	"farm/internal/base/failpoint"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/peers"
 	"farm/scheduler"

@@ -11,7 +11,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/work/kinds"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -195,12 +195,12 @@ func causeOf(t *scheduler.TaskRecord) string {
 	case t.Answered():
 		return ""
 	}
-	return causeKind(wording.LastCause(t.Causes))
+	return causeKind(warning.LastCause(t.Causes))
 }
 
 // causeKind returns the value of the label cause for the cause of an attempt.
 func causeKind(cause string) string {
-	kind := wording.KindOf(cause)
+	kind := warning.KindOfCause(cause)
 	if i := slices.Index(causes, strings.Replace(kind, " ", "-", 1)); i >= 0 {
 		return causes[i]
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 )
 
@@ -98,7 +98,7 @@ func (r *read) hasWaitedLong(now time.Time) bool {
 
 // Problems returns the methods whose reads get no answer, as far as a token sees them. limited is nil
 // for a token without patterns. The caller holds the lock of the state.
-func (t *Table) Problems(s *scheduler.State, limited *scheduler.Token, now time.Time) (list []trouble.FailingReads) {
+func (t *Table) Problems(s *scheduler.State, limited *scheduler.Token, now time.Time) (list []problem.FailingReads) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, key := range t.unplaced.current(s, limited, now) {
@@ -107,12 +107,12 @@ func (t *Table) Problems(s *scheduler.State, limited *scheduler.Token, now time.
 		if t.firstSuited(s, 0, next) != nil {
 			delete(t.unplaced, key)
 		} else if now.Sub(x.since) >= workerPatience {
-			list = append(list, trouble.FailingReads{Deployment: key.pattern, Method: key.name, NoWorker: true})
+			list = append(list, problem.FailingReads{Deployment: key.pattern, Method: key.name, NoWorker: true})
 		}
 	}
 	for _, key := range t.late.current(s, limited, now) {
 		if x := t.late[key]; x.reads >= leastTimeouts {
-			list = append(list, trouble.FailingReads{Deployment: key.pattern, Method: key.name, Timeouts: x.reads, Last: x.last.Namespace})
+			list = append(list, problem.FailingReads{Deployment: key.pattern, Method: key.name, Timeouts: x.reads, Last: x.last.Namespace})
 		}
 	}
 	return list

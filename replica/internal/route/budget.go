@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/internal/chunk/transfer"
 )
 
@@ -40,19 +40,19 @@ const (
 
 // budgets are shared by all requests. Their keys are the IDs of tokens.
 type budgets struct {
-	answers, chunks, streams, calls, requests *budget.Budget[string]
+	answers, chunks, streams, calls, requests *memory.Budget[string]
 
 	waiting *semaphore.Weighted // bytes that wait for credit in requests
 }
 
 func newBudgets() budgets {
-	part := budget.PartOfMemory(memoryParts)
+	part := memory.PartOfLimit(memoryParts)
 	return budgets{
-		answers:  budget.New[string](min(MaxAnswerBytes, part)),
-		chunks:   budget.New[string](MaxReaderChunkBytes),
-		streams:  budget.New[string](MaxReaderStreams),
-		calls:    budget.New[string](MaxReaderCalls),
-		requests: budget.New[string](MaxRequestBytes),
+		answers:  memory.NewBudget[string](min(MaxAnswerBytes, part)),
+		chunks:   memory.NewBudget[string](MaxReaderChunkBytes),
+		streams:  memory.NewBudget[string](MaxReaderStreams),
+		calls:    memory.NewBudget[string](MaxReaderCalls),
+		requests: memory.NewBudget[string](MaxRequestBytes),
 		waiting:  semaphore.NewWeighted(min(MaxWaitingRequestBytes, part)),
 	}
 }
@@ -100,7 +100,7 @@ func (n *Router) admitLargeCall(c *Call) bool {
 }
 
 // reserveAnswer takes credit for an answer. release is nil for a small answer, and if there is no credit.
-func reserveAnswer(answers *budget.Budget[string], token string, m proto.Message) (release func(), fits bool) {
+func reserveAnswer(answers *memory.Budget[string], token string, m proto.Message) (release func(), fits bool) {
 	size := proto.Size(m)
 	if size <= smallAnswer {
 		return nil, true
@@ -197,7 +197,7 @@ func (n *Router) handleOne(ctx context.Context, x *api.Call, handle grpc.UnaryHa
 // reservingWatch is a watch whose last event, which has the task, needs credit.
 type reservingWatch struct {
 	api.Farm_WatchServer
-	answers *budget.Budget[string]
+	answers *memory.Budget[string]
 	token   string
 }
 

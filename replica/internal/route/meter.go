@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 )
 
 // Estimates of the memory that gRPC needs besides the bytes of messages.
@@ -22,7 +22,7 @@ const (
 // A stream counts until its end passes the connection. Its handler can end much earlier, if the client does not read.
 type meteredConn struct {
 	net.Conn
-	share   *budget.Share
+	share   *memory.Share
 	token   string
 	onClose func()
 
@@ -42,7 +42,7 @@ type meteredStream struct {
 	ended   bool
 }
 
-func newMeteredConn(c net.Conn, token string, share *budget.Share, onClose func()) *meteredConn {
+func newMeteredConn(c net.Conn, token string, share *memory.Share, onClose func()) *meteredConn {
 	return &meteredConn{Conn: c, token: token, share: share, onClose: onClose, in: frameScanner{skip: prefaceBytes}, streams: map[uint32]*meteredStream{}}
 }
 

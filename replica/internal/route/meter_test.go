@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 )
 
 // pieceConn reads a buffer in pieces of random sizes, and discards all writes.
@@ -31,7 +31,7 @@ func TestMeterFollowsStreams(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		in, out := bytes.NewBufferString(http2.ClientPreface), new(bytes.Buffer)
 		client, server := http2.NewFramer(in, nil), http2.NewFramer(out, nil)
-		share := budget.New[string](2 * size).Open("")
+		share := memory.NewBudget[string](2 * size).Open("")
 		c := newMeteredConn(pieceConn{in: in, random: random}, "", share, func() {})
 		pass := func(err error) {
 			_, readErr := io.Copy(io.Discard, c)
@@ -77,7 +77,7 @@ func TestMeterFollowsStreams(t *testing.T) {
 func TestEndedStreamLeavesItsConnectionOpen(t *testing.T) {
 	const size = 1 << 20
 	closed := false
-	c := newMeteredConn(pieceConn{}, "", budget.New[string](2*size).Open(""), func() { closed = true })
+	c := newMeteredConn(pieceConn{}, "", memory.NewBudget[string](2*size).Open(""), func() { closed = true })
 	ended := c.begin(0)
 	c.end(c.last)
 	if _, err := (meteredWriter{new(bytes.Buffer), ended}).Write([]byte("request")); err == nil || closed {

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/security"
 )
@@ -45,13 +45,13 @@ var errNoCreditForMessage = status.Error(codes.Unavailable, "tokens that may onl
 type ReaderServer struct {
 	*grpc.Server
 	guard             *security.Guard
-	incoming, decoded *budget.Budget[string]
+	incoming, decoded *memory.Budget[string]
 	conns             sync.Map // from *gate.Peer to *meteredConn
 }
 
 // NewReaderServer returns a server with the options of the node's other server. codec is that server's codec.
 func NewReaderServer(guard *security.Guard, codec encoding.CodecV2, options []grpc.ServerOption) *ReaderServer {
-	r := &ReaderServer{guard: guard, incoming: budget.New[string](MaxReaderIncomingBytes), decoded: budget.New[string](MaxReaderDecodedBytes)}
+	r := &ReaderServer{guard: guard, incoming: memory.NewBudget[string](MaxReaderIncomingBytes), decoded: memory.NewBudget[string](MaxReaderDecodedBytes)}
 	r.Server = grpc.NewServer(slices.Concat(options, []grpc.ServerOption{
 		grpc.ForceServerCodecV2(readerCodec{codec}),
 		grpc.RPCDecompressor(keepCompressed{}), //nolint:staticcheck // its successor would apply to the whole process
@@ -144,7 +144,7 @@ func (s inboxStream) RecvMsg(m any) error { return s.in.receive(m) }
 type inbox struct {
 	ctx     context.Context
 	stream  *meteredStream
-	decoded *budget.Budget[string]
+	decoded *memory.Budget[string]
 	next    func(any) error // receives from gRPC, which passes the inbox to readerCodec
 	message any             // what the codec fills
 

@@ -12,7 +12,7 @@ import (
 
 	"farm/internal/agent/leaderstream/relay"
 	"farm/internal/api"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 )

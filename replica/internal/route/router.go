@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"

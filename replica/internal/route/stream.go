@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/replica/internal/background"
 	"farm/replica/internal/streams"
 )
@@ -31,9 +31,9 @@ type Stream struct {
 
 	// The stream's part in the budgets of the node. release gives it back.
 	token    string
-	answers  *budget.Budget[string]
+	answers  *memory.Budget[string]
 	credit   map[*api.Reply]func() // releases the credit of each large answer that is not sent yet
-	calls    *budget.Share         // nil unless the token may only read
+	calls    *memory.Share         // nil unless the token may only read
 	admitted int                   // calls that count in that share
 
 	acknowledge chan struct{} // holds a token when an empty message is due

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/fsm"
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/replica/internal/folder"
 	"farm/scheduler"
 )
@@ -73,7 +73,7 @@ func (m *member) inspect(ctx context.Context) (err error) {
 	}
 	m.state, m.servers = position{term: stored.Term, index: stored.Index}, stored.Configuration.Servers
 	machine.View(func(s *scheduler.State) { m.cluster = s.Cluster() })
-	panicked, err := bug.LastEntry(m.Dir)
+	panicked, err := problem.LastBugEntry(m.Dir)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/work/bug"
+	"farm/internal/work/problem"
 	"farm/replica/internal/folder"
 	"farm/scheduler"
 )
@@ -27,7 +27,7 @@ var ErrRefused = errors.New("these folders give no backup")
 // Farm is the state that the folders of stopped nodes lead to. Its folders stay locked until Close.
 type Farm struct {
 	// Panic has stopped the replay before the end of the log. It is nil if all entries were applied.
-	Panic *bug.Error
+	Panic *problem.BugError
 	// Doubt is the reason why acknowledged changes may be missing. It is empty if none can be.
 	Doubt string
 
@@ -100,7 +100,7 @@ func (f *Farm) load(ctx context.Context, dirs []string) error {
 // adviseOnDamage adds a remedy to the error of one among several folders, unless the others would
 // fail in the same way, or its node still runs.
 func adviseOnDamage(err error, folders int) error {
-	_, isBug := errors.AsType[*bug.Error](err)
+	_, isBug := errors.AsType[*problem.BugError](err)
 	isOtherCause := func(cause error) bool { return errors.Is(err, cause) }
 	otherCauses := []error{folder.ErrDataInUse, fsm.ErrNewerFormat, context.Canceled, context.DeadlineExceeded, syscall.ENOSPC}
 	if folders == 1 || isBug || slices.ContainsFunc(otherCauses, isOtherCause) {
@@ -135,7 +135,7 @@ func (f *Farm) inspect(ctx context.Context) (base *member, err error) {
 func (f *Farm) replay(ctx context.Context, from *member) (last uint64, err error) {
 	last = from.last().index
 	tried, err := folder.Rehearse(ctx, from.logDir(), f.machine)
-	if panicked, isBug := errors.AsType[*bug.Error](err); isBug && tried > 0 {
+	if panicked, isBug := errors.AsType[*problem.BugError](err); isBug && tried > 0 {
 		panicked.Entry = tried // a late panic does not know its entry
 		f.Panic, last = panicked, tried-1
 	} else if err != nil {

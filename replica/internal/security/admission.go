@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/gate"

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/api"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/gate"
 	"farm/scheduler"
@@ -218,7 +218,7 @@ func CheckCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refus
 	r, stage := ruleOf(c), s.Trust().Stage
 	switch {
 	case r.right == 0:
-		return nil, wording.UnknownCall()
+		return nil, warning.UnknownCall()
 	case r.needsKey && stage < scheduler.StageTokens:
 		return nil, errs.API(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
 	case c.By == "" && r.needsKey:

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/base/sys/durable"
+	"farm/internal/base/disk"
 	"farm/internal/credential"
 	"farm/scheduler"
 )
@@ -21,7 +21,7 @@ const (
 )
 
 func writeChecked(dir, name string, content []byte) error {
-	return durable.WriteFile(filepath.Join(dir, name), binary.BigEndian.AppendUint32(content, crc32.ChecksumIEEE(content)))
+	return disk.WriteSynced(filepath.Join(dir, name), binary.BigEndian.AppendUint32(content, crc32.ChecksumIEEE(content)))
 }
 
 // readChecked returns the content that writeChecked has written, or nil if the file does not exist.

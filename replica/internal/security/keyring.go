@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/internal/credential"
 	"farm/replica/internal/background"
 	"farm/replica/internal/gate"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"farm/internal/api"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/scheduler"
 )
 
@@ -35,7 +35,7 @@ func ExplainTakenID(s *scheduler.State, limited *scheduler.Token, c *api.Call, r
 		}
 	}
 	if access.Code == scheduler.Denied {
-		r.Detail = fmt.Sprintf("the ID %s is taken by %s of another token: %s", id, holder, wording.AnotherID)
+		r.Detail = fmt.Sprintf("the ID %s is taken by %s of another token: %s", id, holder, warning.AnotherID)
 	}
 	return r
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/internal/credential"
 )
 

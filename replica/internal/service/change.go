@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/failpoint"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/failpoint"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
@@ -89,11 +89,11 @@ func (x *change) otherContent(s *scheduler.State) string {
 	if t == nil || strings.HasPrefix(t.ID, x.q.Id) || s.Ledgers().Governs(t) {
 		return ""
 	}
-	return wording.Existing("task", t.ID, t.State.String())
+	return warning.ExistingID("task", t.ID, t.State.String())
 }
 
 func (x *change) refuseOtherContent(existing string) {
-	x.n.refuseOtherWork(x.c, existing+wording.OtherChange+": use a new key only for a new change, because the same change would then be made twice")
+	x.n.refuseOtherWork(x.c, existing+warning.OtherChange+": use a new key only for a new change, because the same change would then be made twice")
 }
 
 // findReceipt returns the log time at which the request of a named set has taken effect, or 0. It also
@@ -124,7 +124,7 @@ func (x *change) skip(ranAt int64) {
 		case r.Code == scheduler.Stale:
 			n.router.Forward(x.c)
 		case r.Code == scheduler.Conflict:
-			x.refuseOtherContent(wording.Existing("task", x.q.Id, scheduler.Succeeded.String()))
+			x.refuseOtherContent(warning.ExistingID("task", x.q.Id, scheduler.Succeeded.String()))
 		default:
 			n.refuse(x.c, r)
 		}

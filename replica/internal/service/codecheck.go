@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/internal/chunk"
-	"farm/internal/work/finding"
+	"farm/internal/work/warning"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 )
@@ -33,7 +33,7 @@ type CodeChecker func(context.Context, *api.CheckCode) (*api.Findings, error)
 // codeChecks is the state of these checks. A service often starts many jobs with the same code.
 type codeChecks struct {
 	check CodeChecker
-	turns *budget.Budget[string] // by token
+	turns *memory.Budget[string] // by token
 
 	mu    sync.Mutex
 	known map[chunk.Hash]*api.Findings
@@ -41,7 +41,7 @@ type codeChecks struct {
 
 // CheckCodeWith sets the checker. It must precede the first call.
 func (n *Service) CheckCodeWith(check CodeChecker) {
-	n.codeChecks = &codeChecks{check: check, turns: budget.New[string](MaxCodeChecks), known: map[chunk.Hash]*api.Findings{}}
+	n.codeChecks = &codeChecks{check: check, turns: memory.NewBudget[string](MaxCodeChecks), known: map[chunk.Hash]*api.Findings{}}
 }
 
 // checkCode answers with the findings for some code. If the check itself fails, the tasks of the job decide.
@@ -63,7 +63,7 @@ func (n *Service) checkCode(c *route.Call, q *api.CheckCode) {
 		c.Fail(api.Code_UNAVAILABLE, "the node is starting or stopping")
 		return
 	case err != nil:
-		findings = finding.NotChecked(fmt.Sprintf("the check has failed on node %s: %v", n.store.ID, err))
+		findings = warning.NotChecked(fmt.Sprintf("the check has failed on node %s: %v", n.store.ID, err))
 	}
 	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Findings{Findings: findings}})
 }

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"farm/internal/api"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
@@ -43,7 +43,7 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 				return
 			}
 			v := apiconv.Task(t)
-			v.Notice = remark.Join(notice, v.Notice)
+			v.Notice = warning.Join(notice, v.Notice)
 			n.answerTask(c, v)
 		})
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )
@@ -22,8 +22,8 @@ func TestLostTasksOfForeignQueues(t *testing.T) {
 		t.Fatal(err)
 	}
 	var queues []string
-	for _, p := range trouble.Find(trouble.Facts{Status: status, Overview: &api.Overview{}}) {
-		if p.Kind == string(trouble.Lost) {
+	for _, p := range problem.Find(problem.Facts{Status: status, Overview: &api.Overview{}}) {
+		if p.Kind == string(problem.Lost) {
 			queues = append(queues, p.Subject)
 		}
 	}

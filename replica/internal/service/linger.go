@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/awaited"
+	"farm/internal/work/taskopts"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -34,5 +34,5 @@ func (n *Service) answerNewTask(c *route.Call, s *api.Submit, order uint64) {
 	}
 	w := n.waiters.add(s.Id, c.Stream, func(e ending) { answerEnded(e.task) })
 	n.thenIfFinished(s.Id, w, answerEnded)
-	n.waiters.setTimeout(w, min(time.Duration(s.Linger), awaited.MaxLinger), func() { n.answerTask(c, queued) })
+	n.waiters.setTimeout(w, min(time.Duration(s.Linger), taskopts.MaxLinger), func() { n.answerTask(c, queued) })
 }

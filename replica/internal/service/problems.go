@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/replica/internal/leases"
@@ -25,8 +25,8 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		return err
 	}
 	apiconv.ShiftTimes(&api.Reply{Result: &api.Reply_Overview{Overview: overview}}, n.store.Clock.Shift())
-	f := trouble.Facts{Now: overview.Time, Status: v, Overview: overview, Expiry: map[string]int64{}}
-	if limited == nil && trouble.LostChunks(v) > 0 {
+	f := problem.Facts{Now: overview.Time, Status: v, Overview: overview, Expiry: map[string]int64{}}
+	if limited == nil && problem.LostChunks(v) > 0 {
 		f.LostUsers = n.values.LostUsers()
 	}
 	attached := n.dispatch.Attached()
@@ -45,8 +45,8 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		for _, loop := range f.Loops {
 			f.RoundWaits[loop.Id] = s.WaitReasons().OfRound(loop.Id, limited, f.Now-s.Shift)
 		}
-		if trouble.LacksSpace(v, f.Limits) {
-			f.LargestLoops = apiconv.LargestLoops(s, limited, trouble.NamedLoops)
+		if problem.LacksSpace(v, f.Limits) {
+			f.LargestLoops = apiconv.LargestLoops(s, limited, problem.NamedLoops)
 		}
 		f.Callers = callers(s, limited)
 		addToken := func(id string) {
@@ -63,32 +63,32 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 			addToken(w.By)
 		}
 	})
-	v.Problems, v.Examined = trouble.Find(f), true
+	v.Problems, v.Examined = problem.Find(f), true
 	return nil
 }
 
 // callers returns the tokens with the role call that expire. A token with patterns sees none.
-func callers(s *scheduler.State, limited *scheduler.Token) (list []trouble.Caller) {
+func callers(s *scheduler.State, limited *scheduler.Token) (list []problem.Caller) {
 	if limited != nil {
 		return nil
 	}
 	for _, t := range s.Tokens() {
 		if t.Role == scheduler.RoleCall && t.Expires != 0 {
 			lifetime := time.Duration(t.Expires - t.Created)
-			list = append(list, trouble.Caller{Token: t.ID, Expires: t.Expires + s.Shift, Lifetime: lifetime})
+			list = append(list, problem.Caller{Token: t.ID, Expires: t.Expires + s.Shift, Lifetime: lifetime})
 		}
 	}
 	return list
 }
 
 // slotOccupants returns Facts.SlotOccupants at a log time. A token with patterns sees only the deployments of calls that it sees.
-func slotOccupants(s *scheduler.State, limited *scheduler.Token, now int64) map[string][]trouble.SlotOccupant {
-	byWorker := map[string][]trouble.SlotOccupant{}
+func slotOccupants(s *scheduler.State, limited *scheduler.Token, now int64) map[string][]problem.SlotOccupant {
+	byWorker := map[string][]problem.SlotOccupant{}
 	for _, w := range s.Workers() {
 		for _, t := range w.SlotHolders(now) {
 			if limited == nil || limited.CoversTask(t).Code == scheduler.OK {
 				d := t.Deployment()
-				byWorker[w.ID] = append(byWorker[w.ID], trouble.SlotOccupant{Deployment: d.Pattern, Slots: d.Slots})
+				byWorker[w.ID] = append(byWorker[w.ID], problem.SlotOccupant{Deployment: d.Pattern, Slots: d.Slots})
 			}
 		}
 	}
@@ -118,11 +118,11 @@ func shortages(s *scheduler.State, limited *scheduler.Token, attached map[string
 }
 
 // expiredFailures adds up the expired failures of each queue. A token with patterns sees only its own.
-func expiredFailures(list []scheduler.ExpiredFailures, limited *scheduler.Token) map[string]trouble.ExpiredFailures {
-	byQueue := map[string]trouble.ExpiredFailures{}
+func expiredFailures(list []scheduler.ExpiredFailures, limited *scheduler.Token) map[string]problem.ExpiredFailures {
+	byQueue := map[string]problem.ExpiredFailures{}
 	for _, x := range list {
 		if limited == nil || limited.SeesJob(x.By) {
-			byQueue[x.Queue] = trouble.ExpiredFailures{Count: byQueue[x.Queue].Count + x.Count, Last: x.Task}
+			byQueue[x.Queue] = problem.ExpiredFailures{Count: byQueue[x.Queue].Count + x.Count, Last: x.Task}
 		}
 	}
 	return byQueue
@@ -131,7 +131,7 @@ func expiredFailures(list []scheduler.ExpiredFailures, limited *scheduler.Token)
 // NearLimits returns the limits at which the farm will soon refuse requests.
 func NearLimits(all []scheduler.LimitUsage) (near []*api.LimitUsage) {
 	for _, l := range all {
-		if !l.Expires && trouble.Near(l.Used, l.Max) {
+		if !l.Expires && problem.Near(l.Used, l.Max) {
 			near = append(near, &api.LimitUsage{Name: l.Name, Object: l.Object, Used: l.Used, Max: l.Max})
 		}
 	}
@@ -158,7 +158,7 @@ type jobProgress struct {
 }
 
 // IdleJobs returns the jobs that only wait for more input, or for the rest of their retry. now is the log time.
-func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *scheduler.Token, now int64) (idle []trouble.IdleJob) {
+func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *scheduler.Token, now int64) (idle []problem.IdleJob) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.idleSince
@@ -174,14 +174,14 @@ func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *scheduler.Token, no
 		}
 		w.idleSince[key] = since
 		if limited == nil || limited.SeesJob(j.By) {
-			idle = append(idle, trouble.IdleJob{ID: j.ID, Inputs: j.Inputs, Retrying: j.Resuming && j.Sealed, For: time.Duration(now - since)})
+			idle = append(idle, problem.IdleJob{ID: j.ID, Inputs: j.Inputs, Retrying: j.Resuming && j.Sealed, For: time.Duration(now - since)})
 		}
 	}
 	return idle
 }
 
 // Count returns the number of problems of a kind at the last search.
-func (w *ProblemWatch) Count(kind trouble.Kind) (n int) {
+func (w *ProblemWatch) Count(kind problem.Kind) (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for key := range w.current {
@@ -212,7 +212,7 @@ func (n *Service) watchProblems(ctx context.Context) {
 		if n.addProblems(v, "", nil) != nil {
 			continue
 		}
-		n.Problems.LostChunks.Store(trouble.SurelyLostChunks(v))
+		n.Problems.LostChunks.Store(problem.SurelyLostChunks(v))
 		current := map[problemKey]bool{}
 		for _, p := range v.Problems {
 			current[problemKey{p.Kind, p.Subject}] = true

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/reads"
@@ -45,8 +45,8 @@ type Service struct {
 	life     *background.Group
 	log      *slog.Logger
 
-	longReads   *budget.Budget[string] // by token
-	largeSets   *budget.Budget[string] // bytes, by token
+	longReads   *memory.Budget[string] // by token
+	largeSets   *memory.Budget[string] // bytes, by token
 	waiters     waiters
 	storeWaits  storeWaits
 	index       *taskindex.Index
@@ -63,8 +63,8 @@ type Service struct {
 func New(st *store.Store, r *route.Router, vals *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *Service {
 	return &Service{store: st, router: r, values: vals, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
 		waitingSets: waitingSets{limit: waitingSetLimit()},
-		largeSets:   budget.New[string](min(maxPlannedBytes, budget.PartOfMemory(plannedParts))),
-		longReads:   budget.New[string](MaxLongReads), index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
+		largeSets:   memory.NewBudget[string](min(maxPlannedBytes, memory.PartOfLimit(plannedParts))),
+		longReads:   memory.NewBudget[string](MaxLongReads), index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
 
 // Start starts the goroutines of the service.

@@ -305,7 +305,7 @@ func isBusy(s *scheduler.State, name string) bool {
 	return len(loops) > 0
 }
 
-// takesEngine reports whether a set gives its default engine to a namespace. See package engines.
+// takesEngine reports whether a set gives its default engine to a namespace. See taskopts.ChooseEngine.
 func takesEngine(s *scheduler.State, name string) bool {
 	ns := s.Namespace(name)
 	isEmpty := ns == nil || ns.Items == 0

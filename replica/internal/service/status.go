@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
-	"farm/internal/base/net/pace"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/route"
@@ -60,7 +60,7 @@ func (n *Service) memberStatus() *api.Status {
 	v.Leader, _, v.Term = n.store.Log.Leader()
 	n.store.FSM.View(func(s *scheduler.State) {
 		v.Level = s.Level
-		v.AskAfter = int64(min(askEvery*time.Duration(pace.Factor(max(len(s.Workers()), n.router.Clients()))), pace.MaxFactor*streams.BeatTime))
+		v.AskAfter = int64(min(askEvery*time.Duration(leaderstream.Pace(max(len(s.Workers()), n.router.Clients()))), leaderstream.MaxPace*streams.BeatTime))
 	})
 	return v
 }
@@ -113,7 +113,7 @@ func retention(r *scheduler.RealRetention) *api.Retention {
 // setAside describes the works for which a worker is set aside.
 func setAside(s *scheduler.State, w *scheduler.Worker) (list []*api.SetAside) {
 	for _, a := range s.SetAsideFor(w) {
-		reason := wording.OneLine(strings.ToValidUTF8(a.Cause, "")) // the state cuts a cause at any byte
+		reason := warning.OneLine(strings.ToValidUTF8(a.Cause, "")) // the state cuts a cause at any byte
 		list = append(list, &api.SetAside{Work: a.Work, Reason: reason, Task: a.Task, Until: a.Until, By: a.By})
 	}
 	return list

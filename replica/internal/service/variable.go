@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"
 	"farm/replica/internal/route"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
@@ -271,7 +271,7 @@ func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 	if r.Full && c.RoomWait != nil {
 		n.store.FSM.View(func(s *scheduler.State) {
 			memory := s.Memory()
-			c.RoomWait.ForMemory = memory.Max > 0 && trouble.Near(memory.Used, memory.Max) // tasks may have ended since the refusal
+			c.RoomWait.ForMemory = memory.Max > 0 && problem.Near(memory.Used, memory.Max) // tasks may have ended since the refusal
 		})
 		n.waitingRoom.add(c, r.Detail)
 		return

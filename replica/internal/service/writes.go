@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
@@ -16,7 +16,7 @@ import (
 // Write carries out a call that changes the state. This node leads, or led a moment ago.
 func (n *Service) Write(c *route.Call) {
 	if n.values.NeedsAgain(attachedTo(c.Call)) {
-		c.FailWith(wording.MissingChunks("the leader has no intact file for a chunk"))
+		c.FailWith(warning.MissingChunks("the leader has no intact file for a chunk"))
 		return
 	}
 	switch op := c.Op.(type) {
@@ -162,7 +162,7 @@ func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r schedul
 // refuse answers a call that can have attachments with the refusal of its command.
 func (n *Service) refuse(c *route.Call, r scheduler.Result) {
 	if r.Code == scheduler.Missing {
-		c.FailWith(wording.MissingChunks(r.Detail))
+		c.FailWith(warning.MissingChunks(r.Detail))
 		return
 	}
 	if r.JobStopped {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 )
 
@@ -95,7 +95,7 @@ func (o *operator) checkSeen(problems []*api.Problem) {
 	o.checkLoopsSeen(problems)
 	o.checkCautions()
 	var shown []*expectedTask
-	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return p.Kind == string(trouble.Failed) && p.Subject == "tasks" }) {
+	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return p.Kind == string(problem.Failed) && p.Subject == "tasks" }) {
 		shown = slices.DeleteFunc(o.inState("unheard"), func(k *expectedTask) bool { return k.replaced })
 	}
 	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
@@ -140,7 +140,7 @@ func (o *operator) checkAftermath() {
 	o.checkRemovedFailures(o.inState("unheard"))
 	o.checkRemovedFailures(o.owedReplies())
 	for _, p := range o.problems() {
-		if p.Kind == string(trouble.Failed) {
+		if p.Kind == string(problem.Failed) {
 			o.w.fail("advice", "after the removal of all failures the status says: %s", p.Message)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/api"
-	"farm/internal/work/caution"
+	"farm/internal/work/warning/caution"
 	"farm/scheduler"
 )
 

@@ -20,7 +20,7 @@
 //
 // These parts are the code that nodes run: the scheduler, fsm.Machine with its state files
 // and snapshots, the encoding of log entries, the leader's package leases, the workers'
-// package attempts, the task index, package trouble, and the computation of log time and of
+// package attempts, the task index, package problem, and the computation of log time and of
 // corrections of the calendar time.
 //
 // These parts are simplified models:

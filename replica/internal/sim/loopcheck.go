@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 )
 
@@ -143,7 +143,7 @@ func (c *checker) checkRemains() {
 // checkLoopsSeen checks that the status reports each loop that needs a repair.
 func (o *operator) checkLoopsSeen(problems []*api.Problem) {
 	for _, x := range o.allSteps {
-		namesIt := func(p *api.Problem) bool { return p.Kind == string(trouble.Loop) && p.Subject == x.id }
+		namesIt := func(p *api.Problem) bool { return p.Kind == string(problem.Loop) && p.Subject == x.id }
 		needsRepair := x.loop != nil && !x.isGivenUp() && len(x.failures()) > 0
 		// A loop that catches up has yet to fail.
 		if needsRepair && !o.state.StepInfo(x.id, nil).CatchesUp && !slices.ContainsFunc(problems, namesIt) {

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/replica/apiconv"
 	"farm/replica/taskindex"
 	"farm/scheduler"
 )
 
-// This file has an operator who reads "farm status" through the real index and package trouble.
+// This file has an operator who reads "farm status" through the real index and package problem.
 // remedies.go has what the operator then does, and advice.go and cautions.go check that this is safe.
 
 // addAdvice lets clients read failures, and the operator read the status, often just after a drain or a pause.
@@ -71,7 +71,7 @@ func (w *world) readStatus() {
 	problems := w.operator.problems()
 	w.operator.checkSeen(problems)
 	for _, p := range problems {
-		w.operator.follow(advice{text: p.Remedy, kind: trouble.Kind(p.Kind), subject: p.Subject, task: p.Task})
+		w.operator.follow(advice{text: p.Remedy, kind: problem.Kind(p.Kind), subject: p.Subject, task: p.Task})
 	}
 }
 
@@ -82,12 +82,12 @@ func (o *operator) problems() []*api.Problem {
 	if err != nil {
 		panic(err)
 	}
-	f := trouble.Facts{Now: overview.Time + int64(trouble.MaxWait), Status: &api.Status{}, Overview: overview}
+	f := problem.Facts{Now: overview.Time + int64(problem.MaxWait), Status: &api.Status{}, Overview: overview}
 	if m := o.state.Memory(); m.Max > 0 {
 		f.Limits, f.Backlog = []*api.LimitUsage{{Name: m.Name, Used: m.Used, Max: m.Max}}, o.state.LargestBacklog()
 	}
 	for _, straggler := range overview.Stalling {
-		straggler.Age += int64(trouble.MaxWait)
+		straggler.Age += int64(problem.MaxWait)
 	}
 	for _, w := range o.state.Workers() {
 		info := apiconv.Worker(w, true, "")
@@ -98,11 +98,11 @@ func (o *operator) problems() []*api.Problem {
 	}
 	for _, j := range o.state.OpenJobs() {
 		if !j.Sealed && j.Succeeded+j.Failed == j.Total {
-			f.IdleJobs = append(f.IdleJobs, trouble.IdleJob{ID: j.ID, For: trouble.MaxWait})
+			f.IdleJobs = append(f.IdleJobs, problem.IdleJob{ID: j.ID, For: problem.MaxWait})
 		}
 	}
 	f.Loops = apiconv.OperationOf(&api.Call{Op: &api.Call_ListLoops{}}).Reply(o.state).GetLoops().GetLoops()
-	return trouble.Find(f)
+	return problem.Find(f)
 }
 
 // search returns the tasks that "farm task list" shows, in the order of their submission.

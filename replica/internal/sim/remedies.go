@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/scheduler"
 )
 
@@ -15,7 +15,7 @@ import (
 // advice is a text of farm, with its subject.
 type advice struct {
 	text    string
-	kind    trouble.Kind      // of a problem
+	kind    problem.Kind      // of a problem
 	subject string            // of a problem, or the step of a refusal
 	task    string            // the example of a problem, or the task of a refusal or remark
 	refused scheduler.Command // of a refusal
@@ -150,7 +150,7 @@ func (o *operator) retryOwnMessage(a advice) {
 
 // endWait resumes a failed loop, or cancels a task that waits for a condition.
 func (o *operator) endWait(a advice) {
-	if a.kind == trouble.Loop {
+	if a.kind == problem.Loop {
 		o.resumeLoop(a)
 	} else {
 		o.cancel(a)
@@ -158,7 +158,7 @@ func (o *operator) endWait(a advice) {
 }
 
 func (o *operator) cancelIdleJob(a advice) {
-	if a.kind == trouble.Job {
+	if a.kind == problem.Job {
 		o.send(&scheduler.CancelJob{ID: a.subject})
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -18,7 +18,7 @@ const opBatch = "batch"
 // makeBatch gives the submission of a map's task its inputs.
 func (e *Event) makeBatch(c *scheduler.Submit) {
 	first, _ := mapPosition(e.ID, e.Job)
-	inputs := min(max(e.N, 1), batches.Usual)
+	inputs := min(max(e.N, 1), mapjob.UsualBatch)
 	body, err := proto.Marshal(&api.Work{Source: string(e.body()), First: first, Inputs: make([][]byte, inputs), Divisible: true, Automatic: true})
 	if err != nil {
 		panic(err)

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/replica/internal/logtime"
 	"farm/scheduler"
 )

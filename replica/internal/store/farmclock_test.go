@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/clock"
+	"farm/internal/base/clock"
 	"farm/scheduler"
 )
 

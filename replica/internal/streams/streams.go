@@ -10,7 +10,7 @@ import (
 	"farm/replica/internal/background"
 )
 
-// BeatTime is the time between two signs of life on a stream. Package pace multiplies it for the
+// BeatTime is the time between two signs of life on a stream. leaderstream.Pace multiplies it for the
 // heartbeats of many workers.
 const BeatTime = 500 * time.Millisecond
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"
 	"farm/internal/value"
@@ -171,7 +171,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 	after := before.Clone()
 	for _, q := range sets {
 		given := GivenBy(q, q.Json, warn)
-		if len(after) == 0 && !isDeployed { // see package engines
+		if len(after) == 0 && !isDeployed { // see taskopts.ChooseEngine
 			given.Engine = q.DefaultEngine
 		}
 		d, err := given.Set(after, q.Key)

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
@@ -59,7 +59,7 @@ func uploadError(r scheduler.Result) error {
 	case r.Code == scheduler.Stale:
 		return errFenced
 	case r.Full:
-		return &transfer.RefusedError{Err: wording.UploadsFull(r.Detail)}
+		return &transfer.RefusedError{Err: warning.UploadsFull(r.Detail)}
 	case r.Code == scheduler.Limit:
 		return errs.Final(api.Code_LIMIT, "%s", r.Detail)
 	}

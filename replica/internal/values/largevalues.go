@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"farm/internal/base/sys/budget"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"
@@ -33,7 +33,7 @@ type Values struct {
 
 // New returns the values of a store. When ctx ends, nobody waits for memory any longer.
 func New(ctx context.Context, st *store.Store, files Files) *Values {
-	bulkBytes := min(BulkBytes, budget.PartOfMemory(bulkParts))
+	bulkBytes := min(BulkBytes, memory.PartOfLimit(bulkParts))
 	return &Values{store: st, copies: files, ctx: ctx, uploadWindow: semaphore.NewWeighted(store.UploadWindow),
 		largeValues: semaphore.NewWeighted(bulkBytes), bulkBytes: bulkBytes}
 }

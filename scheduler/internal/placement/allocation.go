@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The parts of the need for the allocations of one job, see label.ForJob.
+// The parts of the need for the allocations of one job, see kinds.AllocationOfJob.
 const (
 	allocationPrefix = "label:slurm-options="
 	jobMark          = ".job-"

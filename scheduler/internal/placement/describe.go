@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 )
 
 // Obstacle is the reason why a task that has joined cannot start.

@@ -13,7 +13,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk/bundle"
-	"farm/internal/command/venv"
+	"farm/internal/command/here"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"
 )
@@ -146,7 +146,7 @@ func (f Content) provides(sources []bundle.Source, program string) bool {
 			_, err := os.Stat(path.Join(s.Path, name))
 			return err == nil
 		}
-		return inside(s.Name) && (s.Name != name || s.Path == "" || venv.Of(s.Path) == "")
+		return inside(s.Name) && (s.Name != name || s.Path == "" || here.VirtualEnvOf(s.Path) == "")
 	})
 }
 

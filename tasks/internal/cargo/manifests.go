@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/usercache"
+	"farm/internal/base/disk"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 )
@@ -40,8 +40,8 @@ func manifestPath(list *bundle.List, now time.Time) string {
 	return manifestCache().Path(hex.EncodeToString(sum[:]))
 }
 
-func manifestCache() usercache.Folder {
-	return usercache.Folder{Name: "manifests", Files: maxManifests}
+func manifestCache() disk.UserCache {
+	return disk.UserCache{Name: "manifests", Files: maxManifests}
 }
 
 // DescribeBundle sets the manifest of a bundle's parcel, from the cache if possible.

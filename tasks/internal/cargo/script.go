@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"farm/internal/command/here"
 	"farm/internal/command/shell"
-	"farm/internal/command/venv"
 )
 
 var errShells = errors.New("only a Command has Shell or Bash, and only one of them")
@@ -45,7 +45,7 @@ func ScriptPrograms(command []string) (programs []string, script string) {
 
 // checkEnvironment returns an error if a program cannot travel without its virtual environment.
 func checkEnvironment(program string) error {
-	if folder := venv.Of(program); folder != "" {
+	if folder := here.VirtualEnvOf(program); folder != "" {
 		return fmt.Errorf("%s belongs to the virtual environment %s, whose packages do not travel with it: use --here, or its absolute path if the workers have that", program, folder)
 	}
 	return nil

@@ -82,7 +82,7 @@ const (
 // answer. It has four goroutines: run opens one stream after the other, write and read serve the
 // current stream, and checkTimeouts enforces the timeouts of all calls.
 type Conn struct {
-	// DefaultEngine is the engine of new work, or "". Set it before the first call. See package engines.
+	// DefaultEngine is the engine of new work, or "". Set it before the first call. See taskopts.ChooseEngine.
 	DefaultEngine string
 
 	timeout       time.Duration
@@ -123,7 +123,7 @@ type Conn struct {
 	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
 
 	level      uint64 // the highest that a node has stated
-	hasFloor   bool   // a node has stated a level of at least feature.Floor
+	hasFloor   bool   // a node has stated a level of at least api.FloorLevel
 	asksLeader bool   // followLeaderLevel has started
 	refusal    error  // ends the calls that would be held back, or nil
 

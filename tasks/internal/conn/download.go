@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

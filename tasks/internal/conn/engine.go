@@ -2,7 +2,7 @@ package conn
 
 import (
 	"farm/internal/api"
-	"farm/internal/work/engines"
+	"farm/internal/work/taskopts"
 )
 
 // addDefaultEngine puts the client's default engine into each part of a call that can create a
@@ -20,7 +20,7 @@ func (c *Conn) addDefaultEngine(msg *api.Call) {
 
 // defaultEngineFields returns the fields of a call that take the default engine.
 func defaultEngineFields(msg *api.Call) (fields []*string) {
-	if s := submissionIn(msg); engines.RunsCell(s) {
+	if s := submissionIn(msg); taskopts.RunsCell(s) {
 		fields = append(fields, &s.Work.DefaultEngine)
 	}
 	if spec := msg.GetOpenJob().GetSpec(); HasCell(spec) {

@@ -11,8 +11,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/command/argv"
-	"farm/internal/work/rerun"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 )
 
 // Errors of calls. Package tasks exports and describes them.
@@ -70,13 +69,13 @@ func ReplyError(e *api.Error) error {
 		sentinel = ErrUnavailable
 	}
 	if r := e.Replay; r != nil {
-		return &rerun.Error{Err: &refusalError{sentinel: sentinel, message: wording.WithSafeAdvice(r.Cause)}, Stop: r.Stop, Remove: r.Remove,
+		return &warning.RerunError{Err: &refusalError{sentinel: sentinel, message: warning.WithSafeAdvice(r.Cause)}, Stop: r.Stop, Remove: r.Remove,
 			CancelTimers: r.CancelTimers, KeepsID: r.KeepsId, NeedsNewIDs: r.NeedsNewIds, Edited: r.Edited, Resume: r.Missing}
 	}
 	if e.Message == "" && e.Reason == api.Reason_REASON_UNSPECIFIED {
 		return sentinel
 	}
-	return &refusalError{sentinel: sentinel, reason: e.Reason, message: wording.WithSafeAdvice(e.Message)}
+	return &refusalError{sentinel: sentinel, reason: e.Reason, message: warning.WithSafeAdvice(e.Message)}
 }
 
 // refusalError is the error of a reply.

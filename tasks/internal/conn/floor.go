@@ -9,10 +9,9 @@ import (
 	"strings"
 
 	"farm/internal/api"
-	"farm/internal/work/feature"
 )
 
-// A farm below feature.Floor would ignore or misread parts of a request. So a connection holds its
+// A farm below api.FloorLevel would ignore or misread parts of a request. So a connection holds its
 // calls back until a node has stated a sufficient level, which the answer to its first question for
 // the members does. The level of a farm never falls, so that happens once. Questions for the status
 // are never held back, because an operator needs them for the upgrade.
@@ -24,9 +23,9 @@ import (
 
 // userAgent tells the nodes the level of a client or handler worker, so that a later release can refuse
 // it clearly. gRPC sends it once for each stream, and adds its own name and version.
-var userAgent = fmt.Sprintf("farm-level/%d", feature.Newest)
+var userAgent = fmt.Sprintf("farm-level/%d", api.NewestLevel)
 
-// oldFarmError is the refusal of a farm whose nodes cannot reach feature.Floor.
+// oldFarmError is the refusal of a farm whose nodes cannot reach api.FloorLevel.
 type oldFarmError struct {
 	level uint64
 	nodes []string // those that support less than the floor
@@ -35,7 +34,7 @@ type oldFarmError struct {
 func (e *oldFarmError) Error() string {
 	return fmt.Sprintf("the farm has feature level %d, but this version of farm needs level %d: "+
 		"upgrade its nodes (%s) and start them without --hold-level, or use the farm command and library of their release",
-		e.level, feature.Floor, strings.Join(e.nodes, ", "))
+		e.level, api.FloorLevel, strings.Join(e.nodes, ", "))
 }
 
 func (*oldFarmError) Unwrap() error { return errors.ErrUnsupported }
@@ -49,7 +48,7 @@ func (c *Conn) noteLevel(level uint64) {
 	c.level = max(c.level, level)
 	switch {
 	case c.hasFloor || c.closed:
-	case level >= feature.Floor:
+	case level >= api.FloorLevel:
 		c.releaseCalls()
 	case !c.asksLeader:
 		c.asksLeader = true
@@ -109,7 +108,7 @@ func (c *Conn) judgeLevel(st *api.Status, err error) bool {
 			err = &oldFarmError{level: level, nodes: old}
 		} else {
 			c.lastErr = fmt.Errorf(`the farm stays at feature level %d, but this version of farm needs level %d: `+
-				`start or upgrade all nodes; "farm node list" shows them`, level, feature.Floor)
+				`start or upgrade all nodes; "farm node list" shows them`, level, api.FloorLevel)
 		}
 	}
 	c.refusal = err
@@ -125,10 +124,10 @@ func (c *Conn) judgeLevel(st *api.Status, err error) bool {
 	return false
 }
 
-// membersBelowFloor returns the IDs of the members that answer and support less than feature.Floor.
+// membersBelowFloor returns the IDs of the members that answer and support less than api.FloorLevel.
 func membersBelowFloor(st *api.Status) (ids []string) {
 	for _, n := range st.GetNodes() {
-		if n.Reachable && n.Level < feature.Floor {
+		if n.Reachable && n.Level < api.FloorLevel {
 			ids = append(ids, n.Id)
 		}
 	}

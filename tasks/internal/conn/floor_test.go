@@ -14,7 +14,6 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
-	"farm/internal/work/feature"
 	"farm/tasks/internal/fake"
 )
 
@@ -35,7 +34,7 @@ func startAtLevel(t *testing.T, f *leveledFarm, level uint64) *fake.Node {
 		switch {
 		case !c.Stale:
 			s.Nodes = []*api.NodeInfo{
-				{Id: "n1", Reachable: true, Level: feature.Floor},
+				{Id: "n1", Reachable: true, Level: api.FloorLevel},
 				{Id: "n2", Reachable: f.supported > 0, Level: f.supported},
 			}
 		case f.behind > 0:
@@ -57,8 +56,8 @@ func submittedTo(n *fake.Node) (ids []string) {
 
 func TestOldFarmIsRefusedUntilItsUpgrade(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		f := &leveledFarm{supported: feature.Floor - 1}
-		n := startAtLevel(t, f, feature.Floor-1)
+		f := &leveledFarm{supported: api.FloorLevel - 1}
+		n := startAtLevel(t, f, api.FloorLevel-1)
 		c, began := open(t, n), time.Now()
 		first, later := submit(t, c), run(t, c)
 		_, ofStream := c.Current(testContext(t))
@@ -75,7 +74,7 @@ func TestOldFarmIsRefusedUntilItsUpgrade(t *testing.T) {
 			t.Errorf("the status: %v", err)
 		}
 
-		f.level.Store(feature.Floor)
+		f.level.Store(api.FloorLevel)
 		time.Sleep(2 * maxBackoff)
 		if err := submit(t, c); err != nil {
 			t.Errorf("after the upgrade: %v", err)
@@ -85,7 +84,7 @@ func TestOldFarmIsRefusedUntilItsUpgrade(t *testing.T) {
 
 func TestOnlyTheLeaderDeniesALevel(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		if err := submit(t, open(t, startAtLevel(t, &leveledFarm{behind: 1}, feature.Floor))); err != nil {
+		if err := submit(t, open(t, startAtLevel(t, &leveledFarm{behind: 1}, api.FloorLevel))); err != nil {
 			t.Error(err)
 		}
 	})
@@ -93,7 +92,7 @@ func TestOnlyTheLeaderDeniesALevel(t *testing.T) {
 
 // A new farm is at level 1 until its leader has heard from all members.
 func TestCallsWaitForARisingLevelInTheirOrder(t *testing.T) {
-	for _, supported := range []uint64{0, feature.Floor} {
+	for _, supported := range []uint64{0, api.FloorLevel} {
 		faketime.Test(t, func(t *testing.T) {
 			f := &leveledFarm{supported: supported}
 			n := startAtLevel(t, f, 1)
@@ -102,7 +101,7 @@ func TestCallsWaitForARisingLevelInTheirOrder(t *testing.T) {
 				if ids := submittedTo(n); len(ids) > 0 {
 					t.Errorf("the farm has received %q at level 1", ids)
 				}
-				f.level.Store(feature.Floor)
+				f.level.Store(api.FloorLevel)
 			})
 			var calls []*api.Call
 			for _, id := range strings.Split("abcdefgh", "") {
@@ -168,7 +167,7 @@ func TestStreamsStateTheLevel(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := strings.Join(metadata.ValueFromIncomingContext(*streamContext.Load(), "user-agent"), ",")
-		if want := fmt.Sprintf("farm-level/%d ", feature.Newest); !strings.HasPrefix(got, want) {
+		if want := fmt.Sprintf("farm-level/%d ", api.NewestLevel); !strings.HasPrefix(got, want) {
 			t.Errorf("the user agent is %q, want the prefix %q", got, want)
 		}
 	})

@@ -5,12 +5,12 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/net/traceparent"
-	"farm/internal/work/rerun"
+	"farm/internal/work/taskopts"
 )
 
 // SubmitCall returns the call that submits a task. If ctx has an OpenTelemetry span, the task
 // continues its trace.
 func SubmitCall(ctx context.Context, msg *api.Submit) *api.Call {
-	msg.Trace, msg.NoReceipt = traceparent.From(ctx), msg.Namespace != "" && rerun.LeavesNoReceipt(ctx)
+	msg.Trace, msg.NoReceipt = traceparent.From(ctx), msg.Namespace != "" && taskopts.LeavesNoReceipt(ctx)
 	return &api.Call{Op: &api.Call_Submit{Submit: msg}}
 }

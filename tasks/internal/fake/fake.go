@@ -14,11 +14,10 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/net/hosts"
-	"farm/internal/work/feature"
 )
 
 // Answer returns the reply to a call, or nil to send none now. A test can also answer later on the stream, in
-// any order. A returned status without a level gets feature.Floor.
+// any order. A returned status without a level gets api.FloorLevel.
 type Answer func(n *Node, st *Stream, c *api.Call) *api.Reply
 
 // Node is a node that records its calls. Set its fields before the first call.
@@ -109,7 +108,7 @@ func (n *Node) Do(g api.Farm_DoServer) error {
 			if r := n.answer(n, st, c); r != nil {
 				r.Seq = c.Seq
 				if s := r.GetStatus(); s != nil && s.Level == 0 {
-					s.Level = feature.Floor
+					s.Level = api.FloorLevel
 				}
 				out = append(out, r)
 			}

@@ -8,8 +8,8 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/namespace"
 	"farm/internal/namespace/jobcode"
-	"farm/internal/work/engines"
 	"farm/internal/work/nsimport"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -26,7 +26,7 @@ func Check(items map[string][]byte, engine, source string) error {
 // EngineIn returns the engine that a cell of this process requests in a namespace with some items:
 // the explicit engine, or the setting FARM_ENGINE if the namespace is empty.
 func EngineIn(items map[string][]byte, explicit string) string {
-	return engines.Choose(explicit, engines.Configured(), len(items))
+	return taskopts.ChooseEngine(explicit, taskopts.ConfiguredEngine(), len(items))
 }
 
 // checkError returns the *tasks.TaskError for an error of the compiler. It returns nil if the check itself has failed, so

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
 // Failure describes the failure of a cell, with a mark below its position in the source.
 func (a *Assistant) Failure(ctx context.Context, e *tasks.TaskError, code string) string {
 	if e.Kind != "compile" && e.Kind != "not-allowed" {
-		return withStack(wording.SinglePanic(e.Error()), e.Stack)
+		return withStack(warning.SinglePanic(e.Error()), e.Stack)
 	}
 	return annotate(e.Message, func(name string) string {
 		if name == "" || name == "cell" {

@@ -9,8 +9,8 @@ import (
 	"farm/internal/engine/typeinfo"
 	"farm/internal/engine/typeinfo/packages"
 	"farm/internal/namespace"
-	"farm/internal/work/engines"
 	"farm/internal/work/nsimport"
+	"farm/internal/work/taskopts"
 )
 
 // library has the packages that the cells of one engine can import. It asks the compiler of cells, so
@@ -26,7 +26,7 @@ const alias = "p"
 
 // library returns the library for the engine of the namespace. The caller holds a.mu.
 func (a *Assistant) library() *library {
-	engine := cmp.Or(namespace.ParseEngine(a.last.Engine), engines.Configured(), namespace.DefaultEngine)
+	engine := cmp.Or(namespace.ParseEngine(a.last.Engine), taskopts.ConfiguredEngine(), namespace.DefaultEngine)
 	if a.libraries[engine] == nil {
 		a.libraries[engine] = newLibrary(namespace.Target(engine))
 	}

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/base/sys/platform"
+	"farm/internal/base/disk"
 )
 
 // ticksPerSecond is the unit of times in /proc. It is the same on every Linux system that
@@ -189,7 +189,7 @@ func measureFsync(ctx context.Context, dir string, d time.Duration) (Fsync, erro
 		if _, err := f.Write(page); err != nil {
 			return Fsync{}, err
 		}
-		if err := platform.SyncData(f); err != nil {
+		if err := disk.SyncData(f); err != nil {
 			return Fsync{}, err
 		}
 		took = append(took, time.Since(one))

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/base/net/pace"
+	"farm/internal/agent/leaderstream"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -168,7 +168,7 @@ func (f *fleet) watchLeader(ctx context.Context, settle, d time.Duration) (used 
 
 // idle measures the leader for at least two heartbeats of each worker.
 func (f *fleet) idle(ctx context.Context, o *Settings, r *WorkersResult) error {
-	d := max(o.Run*time.Duration(o.Runs), time.Duration(pace.Factor(f.size+o.Nodes))*time.Second)
+	d := max(o.Run*time.Duration(o.Runs), time.Duration(leaderstream.Pace(f.size+o.Nodes))*time.Second)
 	used, from, to, err := f.watchLeader(ctx, d/2, d)
 	if err != nil {
 		return err

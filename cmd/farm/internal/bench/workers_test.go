@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/net/pace"
+	"farm/internal/agent/leaderstream"
 	"farm/internal/testutil/tier"
 	"farm/localfarm"
 )
@@ -24,7 +24,7 @@ func TestManyWorkersOutliveTheLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := Run(t.Context(), Settings{Dir: t.TempDir(), Binary: binary, Only: []string{"workers"}, Workers: []int{pace.Few + 10}, Run: 100 * time.Millisecond, Logf: t.Logf})
+	r, err := Run(t.Context(), Settings{Dir: t.TempDir(), Binary: binary, Only: []string{"workers"}, Workers: []int{leaderstream.FewWorkers + 10}, Run: 100 * time.Millisecond, Logf: t.Logf})
 	if err != nil {
 		t.Fatal(err)
 	}

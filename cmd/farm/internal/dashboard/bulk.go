@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/work/caution"
-	"farm/internal/work/remark"
 	"farm/internal/work/source"
+	"farm/internal/work/warning"
+	"farm/internal/work/warning/caution"
 	"farm/tasks"
 )
 
@@ -206,7 +206,7 @@ func startChange(_ context.Context, v *visit) (next, done string, err error) {
 	b.stop = cancel
 	go func() {
 		defer cancel()
-		for id, err := range b.Verb.apply(v.client, remark.To(ctx, b.note), b.filter) {
+		for id, err := range b.Verb.apply(v.client, warning.To(ctx, b.note), b.filter) {
 			b.record(id, err, ctx.Err() != nil)
 		}
 		v.answers.clear()

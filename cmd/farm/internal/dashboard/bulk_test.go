@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -19,7 +19,7 @@ func TestProgressAndStopOfAChange(t *testing.T) {
 	defer func() { bulkVerbs[0] = original }()
 	bulkVerbs[0].apply = func(_ *tasks.Client, ctx context.Context, _ tasks.Filter) iter.Seq2[string, error] {
 		return func(yield func(string, error) bool) {
-			remark.Tell(ctx, "a remark")
+			warning.Tell(ctx, "a remark")
 			yield("a", nil)
 			yield("b", tasks.ErrConflict)
 			<-ctx.Done()

@@ -13,7 +13,7 @@ import (
 	"net/http"
 	"time"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/tasks"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"farm/internal/base/text/present"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -135,7 +135,7 @@ func firstLine(text string) string {
 // failureLine is like firstLine for the whole text of a failure. That of a program or command also gets the last line of its
 // standard error, which usually has the cause.
 func failureLine(failure string) string {
-	cause, last := wording.SplitStandardError(failure)
+	cause, last := warning.SplitStandardError(failure)
 	if last == "" {
 		return firstLine(failure)
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/tasks"
 )
 
@@ -57,7 +57,7 @@ func (v *visit) outputOf(ctx context.Context, listed *tasks.Info) (taskOutput, e
 	}
 	key := address("output", "id", listed.ID, "at", listed.Finished.UnixNano())
 	return cached(ctx, v.account, key, forLong, func(ctx context.Context) (taskOutput, error) {
-		t, err := v.client.Get(budget.ForResults(ctx, refuseLarge), listed.ID)
+		t, err := v.client.Get(memory.ForResults(ctx, refuseLarge), listed.ID)
 		switch {
 		case errors.Is(err, tasks.ErrLimit):
 			o.TooLarge = true

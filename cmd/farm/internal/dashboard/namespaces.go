@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode"
 
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -194,5 +194,5 @@ func forkNamespace(ctx context.Context, v *visit) (next, done string, err error)
 
 // withRemarks returns a context whose requests append their remarks to the message of an action.
 func withRemarks(ctx context.Context, message *string) context.Context {
-	return remark.To(ctx, func(text string) { *message += " Note: " + text + "." })
+	return warning.To(ctx, func(text string) { *message += " Note: " + text + "." })
 }

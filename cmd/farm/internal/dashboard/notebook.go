@@ -8,8 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/work/awaited"
-	"farm/internal/work/rerun"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -112,7 +111,7 @@ func execCell(ctx context.Context, v *visit) (next, done string, err error) {
 		return next, "", fmt.Errorf("%w: a cell needs code and a namespace", tasks.ErrInvalid)
 	}
 	v.removeOldTypos(ctx, t.Namespace)
-	cell, err := v.client.Submit(rerun.WithoutReceipt(awaited.Context(ctx)), t)
+	cell, err := v.client.Submit(taskopts.WithoutReceipt(taskopts.Awaited(ctx)), t)
 	if err != nil {
 		return next, "", err
 	}

@@ -3,7 +3,7 @@ package dashboard
 import (
 	"strings"
 
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 )
 
 // remedy is the remedy of a problem, as a page shows it.
@@ -22,7 +22,7 @@ var pagesOfCommands = map[string]string{
 }
 
 func newRemedy(text string) remedy {
-	lead, command := trouble.Split(text)
+	lead, command := problem.SplitRemedy(text)
 	r := remedy{Lead: lead}
 	words := strings.Fields(command)
 	for i, word := range words {

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/work/caution"
+	"farm/internal/work/warning/caution"
 )
 
 //go:embed templates static

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/text/present"
 	"farm/tasks"
 )

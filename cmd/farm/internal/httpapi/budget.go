@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 )
 
 // A request reserves its share before using it. One token gets at most half of each budget, so neither its slow
@@ -45,10 +45,10 @@ type budgets struct {
 }
 
 func newBudgets() *budgets {
-	part := budget.PartOfMemory(memoryParts)
+	part := memory.PartOfLimit(memoryParts)
 	return &budgets{
 		memory:      newNamedBudget(min(MaxRequestMemory, part), "memory for large requests"),
-		smallMemory: newNamedBudget(min(MaxSmallRequestMemory, budget.PartOfMemory(smallMemoryParts)), "memory for small requests"),
+		smallMemory: newNamedBudget(min(MaxSmallRequestMemory, memory.PartOfLimit(smallMemoryParts)), "memory for small requests"),
 		uploads:     newNamedBudget(MaxTransfers, "room to receive archives"),
 		downloads:   newNamedBudget(MaxTransfers, "room to send files"),
 		readers:     newNamedBudget(MaxReaders, "room to read variables and results"),
@@ -61,11 +61,11 @@ func newBudgets() *budgets {
 // namedBudget is a budget with a name for errors.
 type namedBudget struct {
 	what   string
-	budget *budget.Budget[tokenKey]
+	budget *memory.Budget[tokenKey]
 }
 
 func newNamedBudget(size int64, what string) *namedBudget {
-	return &namedBudget{what, budget.New[tokenKey](size)}
+	return &namedBudget{what, memory.NewBudget[tokenKey](size)}
 }
 
 // take waits until a token can have an amount, which is at most its whole share. release can be called repeatedly.
@@ -74,7 +74,7 @@ func (r *namedBudget) take(ctx context.Context, token tokenKey, amount int64) (r
 	defer cancel()
 	release, err = r.budget.Take(ctx, token, amount)
 	switch {
-	case errors.Is(err, budget.ErrShareUsed):
+	case errors.Is(err, memory.ErrShareUsed):
 		return nil, refuse(http.StatusServiceUnavailable, "other requests of this token use its share of the node's %s; try again, or use another node", r.what)
 	case err != nil:
 		return nil, refuse(http.StatusServiceUnavailable, "other requests use the node's %s; try again, or use another node", r.what)

@@ -14,7 +14,7 @@ import (
 	"sync"
 
 	"farm/cmd/farm/internal/view"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/internal/work/group"
 	"farm/internal/work/names"
 	"farm/tasks"
@@ -69,7 +69,7 @@ func sendExport(c *call) error {
 	if err != nil {
 		return err
 	}
-	content, notes, err := request.Open(budget.ForResults(ctx, c.reserveLargestValue()), file)
+	content, notes, err := request.Open(memory.ForResults(ctx, c.reserveLargestValue()), file)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,8 @@ import (
 	"strings"
 	"sync"
 
-	"farm/internal/work/finding"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -62,20 +63,20 @@ func (x trial) sameRecords() {
 
 // Each way names an input that will fail before anything runs. HTTP refuses it, unless the request expects failures.
 func (x trial) unfitInput() {
-	const warning = "which does not fit int"
+	const message = "which does not fit int"
 	j := x.named(x.generate())
 	j.numbers, j.last = []int{1, 2}, "x"
-	if found := must(x.libraryRun(j).Verify(x.t.Context()))(x.t); len(found) != 1 || found[0].Code != finding.UnfitInput {
+	if found := must(x.libraryRun(j).Verify(x.t.Context()))(x.t); len(found) != 1 || found[0].Code != warning.UnfitInput {
 		x.t.Errorf("Verify finds %v", found)
 	}
 	if _, said, _ := x.mapCommand(j, "--preview"); !strings.Contains(said, `line 3 cannot be read: "x"`) {
 		x.t.Errorf("the command says %q", said)
 	}
 	job := fmt.Sprintf(`"id":%q,"call":"F","inputs":[1,2,"x"]`, j.id)
-	x.send("POST jobs", cell(j.source(), job), http.StatusBadRequest, "input 2", warning)
+	x.send("POST jobs", cell(j.source(), job), http.StatusBadRequest, "input 2", message)
 	x.send("GET jobs/"+j.id, "", http.StatusNotFound)
-	x.send("POST jobs?wait=2m", cell(j.source(), job, `"max_failures":-1`), http.StatusCreated, finding.UnfitInput)
-	x.send("POST jobs", cell(j.source(), job), http.StatusCreated, finding.UnfitInput)
+	x.send("POST jobs?wait=2m", cell(j.source(), job, `"max_failures":-1`), http.StatusCreated, warning.UnfitInput)
+	x.send("POST jobs", cell(j.source(), job), http.StatusCreated, warning.UnfitInput)
 }
 
 // Results show the original inputs, also after farm has divided a batch and retried an input, and when the job continues.
@@ -135,7 +136,7 @@ func (x trial) unconvertedJob() {
 	j := x.named(x.withRecords())
 	j.numbers, j.chunk = []int{5, 0}, 1
 	j.flaky, j.records = -1, []any{json.RawMessage(`{"ID":1,"UnitPrice":5}`), json.RawMessage(`{"ID":2,"unit_price":6}`)}
-	must(x.libraryRun(j).Submit(finding.AfterCheck(x.t.Context())))(x.t)
+	must(x.libraryRun(j).Submit(taskopts.AfterCheck(x.t.Context())))(x.t)
 	for _, w := range ways {
 		e, want := w.run(x, j), "the inputs differ"
 		if w.name != "command" {

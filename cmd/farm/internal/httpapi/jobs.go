@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/view"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/internal/work/names"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
@@ -172,7 +172,7 @@ func listResults(c *call) error {
 		return err
 	}
 	return c.answerLarge(c.budgets.readers, func() (any, error) {
-		found, err := c.farm.JobResultPage(budget.ForResults(c.ctx, c.reserveValue), c.r.PathValue("id"), c.query.Get("cursor"), limit)
+		found, err := c.farm.JobResultPage(memory.ForResults(c.ctx, c.reserveValue), c.r.PathValue("id"), c.query.Get("cursor"), limit)
 		if err != nil {
 			return nil, err
 		}

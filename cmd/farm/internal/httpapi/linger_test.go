@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/work/awaited"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -26,7 +26,7 @@ func testLinger(t *testing.T, u user) {
 	// The outcome of a quick task comes with its submission, so the handle has it after the task's removal.
 	// On a busy machine only some tasks are quick.
 	for range 100 {
-		h := must(u.farm.Submit(awaited.Lingering(t.Context(), time.Hour), tasks.Task{Source: "6 * 7"}))(t)
+		h := must(u.farm.Submit(taskopts.Lingering(t.Context(), time.Hour), tasks.Task{Source: "6 * 7"}))(t)
 		if h.Existing != "" {
 			t.Fatalf("a new task is reported as existing and %s", h.Existing)
 		}

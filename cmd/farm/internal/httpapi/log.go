@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 )
 
 // followLog sends what "farm logs -f" prints, and ends with the task.
@@ -22,7 +22,7 @@ func followLog(c *call) error {
 	}
 	c.dropResult()
 	_, _ = w.Write(nil) // sends the header; if the client is gone, the context ends
-	for e, err := range c.farm.Watch(budget.ForResults(c.r.Context(), c.reserveResult), info.ID) {
+	for e, err := range c.farm.Watch(memory.ForResults(c.r.Context(), c.reserveResult), info.ID) {
 		switch {
 		case err != nil:
 		case e.Output != nil:

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"farm/cmd/farm/internal/view"
-	"farm/internal/base/sys/budget"
+	"farm/internal/base/memory"
 	"farm/internal/work/group"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
@@ -70,7 +70,7 @@ func setVariable(c *call) error {
 func getVariable(c *call) error {
 	return c.answerLarge(c.budgets.readers, func() (any, error) {
 		ns, key := c.r.PathValue("namespace"), c.r.PathValue("key")
-		v, err := c.farm.Namespace(ns).Variable(budget.ForResults(c.ctx, c.reserveValue), key)
+		v, err := c.farm.Namespace(ns).Variable(memory.ForResults(c.ctx, c.reserveValue), key)
 		if err != nil {
 			return nil, err
 		}

@@ -6,7 +6,7 @@ import (
 
 	"farm/cmd/farm/internal/view"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -26,7 +26,7 @@ func (c *call) compareWithTask(t *tasks.Task) error {
 	if err != nil {
 		return err
 	}
-	what := wording.Existing("task", t.ID, string(info.State))
+	what := warning.ExistingID("task", t.ID, string(info.State))
 	return compareOptions(what, info.Options, taskopts.Of(t), len(t.Command) > 0, func(_, _ *taskopts.Values) {})
 }
 
@@ -39,7 +39,7 @@ func compareOptions(what string, existing *tasks.Task, asked *taskopts.Values, i
 	}
 	accept(has, wants)
 	if different := has.Differences(wants); len(different) > 0 {
-		return refuse(http.StatusConflict, "%s, but with different options (%s): %s", what, strings.Join(different, ", "), wording.AnotherID)
+		return refuse(http.StatusConflict, "%s, but with different options (%s): %s", what, strings.Join(different, ", "), warning.AnotherID)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -117,7 +117,7 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	}
 	mayRaise := !keyed && job.State == "cancelled"
 	accept := func(has, wants *taskopts.Values) { acceptLimits(has, wants, job, mayRaise) }
-	return done, compareOptions(wording.Existing("job", run.ID, job.State), existing, taskopts.Of(spec), len(spec.Command) > 0, accept)
+	return done, compareOptions(warning.ExistingID("job", run.ID, job.State), existing, taskopts.Of(spec), len(spec.Command) > 0, accept)
 }
 
 // hasWholeRequest reports whether a job has got all that a request can give it: the inputs up to its end or its stop, and the limits.

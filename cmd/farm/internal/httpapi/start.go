@@ -13,9 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/work/awaited"
-	"farm/internal/work/finding"
 	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -127,7 +126,7 @@ func (c *call) receiveJob() (string, error) {
 		return run.ID, err
 	}
 	if c.wait > 0 {
-		ctx = awaited.Context(ctx)
+		ctx = taskopts.Awaited(ctx)
 	}
 	_, err = run.Submit(ctx)
 	switch {
@@ -137,7 +136,7 @@ func (c *call) receiveJob() (string, error) {
 		err = refuse(http.StatusGatewayTimeout, "job %s has not got all inputs within %v: repeat the request with this ID", run.ID, MaxStartTime)
 	}
 	for _, doubt := range run.Doubts() {
-		c.warn(finding.Unfollowed, doubt)
+		c.warn(warning.Unfollowed, doubt)
 	}
 	return run.ID, err
 }

@@ -12,10 +12,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/view"
-	"farm/internal/base/sys/budget"
-	"farm/internal/work/awaited"
+	"farm/internal/base/memory"
 	"farm/internal/work/names"
-	"farm/internal/work/rerun"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -135,7 +133,7 @@ const maxLingeringBody = 1 << 10
 func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
 	ctx := c.ctx
 	if c.r.Header.Get("Idempotency-Key") != "" {
-		ctx = rerun.WithoutReceipt(ctx)
+		ctx = taskopts.WithoutReceipt(ctx)
 	}
 	if c.wait == 0 {
 		return c.farm.Submit(ctx, t)
@@ -143,12 +141,12 @@ func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
 	// An election repeats an unanswered submission, which would run a task again that has already expired.
 	// The repetition also finds its own task, so the first request with an ID would look like a second one.
 	if t.Keep != 0 || t.ID != "" || len(c.body) > maxLingeringBody {
-		return c.farm.Submit(awaited.Context(ctx), t)
+		return c.farm.Submit(taskopts.Awaited(ctx), t)
 	}
 	c.dropBody()
-	linger := min(c.wait/2, awaited.MaxLinger)
+	linger := min(c.wait/2, taskopts.MaxLinger)
 	began := time.Now()
-	h, err := c.farm.Submit(awaited.Lingering(ctx, linger), t)
+	h, err := c.farm.Submit(taskopts.Lingering(ctx, linger), t)
 	c.wait -= min(time.Since(began), linger)
 	return h, err
 }
@@ -172,11 +170,11 @@ func size(t tasks.Task) int {
 func (c *call) awaitTask(id, submittedCall string, wait func(context.Context) (*tasks.Info, error)) (*tasks.Info, error) {
 	var info *tasks.Info
 	err := c.await(func(ctx context.Context) (err error) {
-		info, err = wait(budget.ForResults(ctx, c.reserveResult))
+		info, err = wait(memory.ForResults(ctx, c.reserveResult))
 		if info != nil {
 			err = nil // info has the error of the task
 		} else {
-			awaited.Leave(ctx, id, submittedCall, c.farm.Detach)
+			taskopts.LeaveTask(ctx, id, submittedCall, c.farm.Detach)
 		}
 		return err
 	})
@@ -188,7 +186,7 @@ func (c *call) awaitTask(id, submittedCall string, wait func(context.Context) (*
 
 // getTask returns a task with its result, for which it reserves memory.
 func (c *call) getTask(id string) (*tasks.Info, error) {
-	return c.farm.Get(budget.ForResults(c.ctx, c.reserveResult), id)
+	return c.farm.Get(memory.ForResults(c.ctx, c.reserveResult), id)
 }
 
 func (c *call) answerAfterWait(id string) error {

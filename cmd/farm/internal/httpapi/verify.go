@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/view"
-	"farm/internal/work/finding"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -31,7 +31,7 @@ func (c *call) verify(run *tasks.MapRun, spec *tasks.Map) error {
 		return refused.Err
 	}
 	for _, w := range warnings {
-		if w.Code == finding.UnfitInput && !c.toleratesUnfit(ctx, run.ID, spec) {
+		if w.Code == warning.UnfitInput && !c.toleratesUnfit(ctx, run.ID, spec) {
 			return badRequest("%s; with max_failures, the other inputs run", w.Message)
 		}
 		c.warn(w.Code, w.Message)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/internal/testutil/tier"
-	"farm/internal/work/finding"
+	"farm/internal/work/taskopts"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -69,6 +69,6 @@ func TestNodeWithoutAWorkerChecksCode(t *testing.T) {
 	u.send("POST jobs", cell(counting, job), 400, `"code":"package-variables"`)
 	u.send("POST jobs", cell("//farm:cache\n"+counting, `"call":"F","inputs":[1]`), 201)
 	unchecked := u.farm.Map(tasks.Map{ID: "begun", Source: counting, Call: "F"}, tasks.Values([]int{1})) // as of an earlier release
-	must(unchecked.Submit(finding.AfterCheck(t.Context())))(t)
+	must(unchecked.Submit(taskopts.AfterCheck(t.Context())))(t)
 	u.send("POST jobs", cell(counting, job), 201, `"code":"package-variables"`)
 }

@@ -9,7 +9,7 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/text/present"
 	"farm/internal/engine/cell"
-	"farm/internal/work/awaited"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -50,7 +50,7 @@ func (r *run) runTask(namespace, source string, observe func(tasks.Event)) (*tas
 	}
 	// An interrupt must not end the submission, because the task could then start after its cancellation.
 	id := tasks.NewID()
-	if _, err := r.conn.Submit(awaited.Context(r.wait), tasks.Task{ID: id, Namespace: namespace, Source: source, Timeout: r.timeout}); err != nil {
+	if _, err := r.conn.Submit(taskopts.Awaited(r.wait), tasks.Task{ID: id, Namespace: namespace, Source: source, Timeout: r.timeout}); err != nil {
 		return nil, err
 	}
 	defer context.AfterFunc(r.work, func() { _, _ = r.conn.Cancel(r.wait, id) })() // Watch reports the outcome

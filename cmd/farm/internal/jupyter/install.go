@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/atomicfile"
+	"farm/internal/base/disk/atomicfile"
 )
 
 // kernelSpec is the content of the file kernel.json.

@@ -14,9 +14,8 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/engine/cell"
 	"farm/internal/namespace"
-	"farm/internal/work/awaited"
-	"farm/internal/work/engines"
-	"farm/internal/work/wording"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -39,10 +38,10 @@ var errMapNeedsVM = errors.New("%map needs the engine vm, but this namespace use
 
 // mapNeedsVM returns errMapNeedsVM. It adds a step to the advice if a new namespace would use yaegi too.
 func mapNeedsVM() error {
-	if engines.Configured() == "" {
+	if taskopts.ConfiguredEngine() == "" {
 		return errMapNeedsVM
 	}
-	return fmt.Errorf("%w, in a kernel without %s", errMapNeedsVM, engines.Variable)
+	return fmt.Errorf("%w, in a kernel without %s", errMapNeedsVM, taskopts.EngineVariable)
 }
 
 // mapping describes one %map.
@@ -127,7 +126,7 @@ func (r *run) explainCall(failure *tasks.TaskError) *cellError {
 	if e.Kind == "compile" {
 		return describe(errors.New(e.Message))
 	}
-	if value, stack, ok := wording.SplitPanic(e.Message); ok {
+	if value, stack, ok := warning.SplitPanic(e.Message); ok {
 		e.Kind, e.Message, e.Stack = "panic", value, stack
 	}
 	e.Stack = slices.DeleteFunc(slices.Clone(e.Stack), func(frame string) bool { return strings.HasPrefix(frame, mapCall+":") })
@@ -211,7 +210,7 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 	// Each task decodes the variables that the function uses, so it gets many inputs from the beginning.
 	batch := min(max(m.total/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
 	spec := tasks.Map{ID: memo.Job, Call: mapCall, Chunk: batch, Timeout: r.timeout, StopAfter: 1, After: m.earlier.after}
-	if engines.Configured() != "" {
+	if taskopts.ConfiguredEngine() != "" {
 		spec.Engine = namespace.EngineVM // the program imports the copy of the namespace
 	}
 	submit := r.submitList
@@ -232,7 +231,7 @@ func (r *run) submitList(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, 
 	for i, part := range m.inputs {
 		inputs[i] = mapElement{i, part}
 	}
-	return r.conn.Map(spec, tasks.Values(inputs)).Submit(awaited.Context(r.work))
+	return r.conn.Map(spec, tasks.Values(inputs)).Submit(taskopts.Awaited(r.work))
 }
 
 // showProgress shows the progress of a job until stop is called.

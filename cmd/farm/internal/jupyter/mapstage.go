@@ -10,8 +10,7 @@ import (
 
 	"farm/internal/base/text/jsonfit"
 	"farm/internal/tables/records"
-	"farm/internal/work/awaited"
-	"farm/internal/work/finding"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -105,7 +104,7 @@ func (r *run) submitStage(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job,
 	// The farm cannot check a program whose types are in a namespace. Its results are encoded, so they have no type for later stages.
 	encoded := types.NewTuple(types.NewParam(0, nil, "", types.NewSlice(types.Typ[types.Byte])))
 	sig := types.NewSignatureType(nil, nil, nil, m.signature.Params(), encoded, false)
-	ctx := records.WithSignature(finding.AfterCheck(awaited.Context(r.work)), sig)
+	ctx := records.WithSignature(taskopts.AfterCheck(taskopts.Awaited(r.work)), sig)
 	job, err := r.conn.Map(spec, nil).Submit(ctx)
 	if refusal, ok := errors.AsType[*tasks.MapError](err); ok && errors.Is(err, tasks.ErrInvalid) {
 		return nil, errors.New(strings.ReplaceAll(refusal.Err.Error(), mapCall, m.function))

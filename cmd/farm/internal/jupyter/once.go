@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"farm/internal/engine/cell"
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -24,7 +24,7 @@ func onceFlags(f *flag.FlagSet, o *magicOptions) { f.StringVar(&o.onceID, "id", 
 
 // onceMagic is a %scatter or %push with --id.
 type onceMagic struct {
-	*rerun.Sets
+	*warning.NamedSets
 	parts map[string][]byte // the value for each target
 }
 
@@ -34,7 +34,7 @@ func (r *run) storeInTargets(s step, targets []string, parts [][]byte, store fun
 	if s.options.onceID == "" {
 		return false, r.forEachTogether(targets, store)
 	}
-	once := &onceMagic{Sets: &rerun.Sets{ID: s.options.onceID, Variable: s.args[0]}, parts: map[string][]byte{}}
+	once := &onceMagic{NamedSets: &warning.NamedSets{ID: s.options.onceID, Variable: s.args[0]}, parts: map[string][]byte{}}
 	for i, target := range targets {
 		once.parts[target] = parts[i]
 	}
@@ -118,7 +118,7 @@ func (r *run) emptyOldParts(id string, targets, engines []string, name string, i
 	if err != nil {
 		return err
 	}
-	silent := (&rerun.Sets{ID: id, Variable: name}).Gather(r.wait)
+	silent := (&warning.NamedSets{ID: id, Variable: name}).Gather(r.wait)
 	return r.forEach(others, func(i int) error {
 		in, id := r.conn.Namespace(others[i]), id+".rest"
 		hasRun, err := in.HasRun(r.work, id+"="+name)

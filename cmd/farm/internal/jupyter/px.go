@@ -15,8 +15,8 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/engine/cell"
-	"farm/internal/work/awaited"
 	"farm/internal/work/resources"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -240,7 +240,7 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 	lines := append([]string{cmp.Or(e.text, e.message)}, view.FailedMessages(report)...)
 	lines = append(lines, state)
 	if l := report.Loop; l != nil && l.Stopping && !l.Storing {
-		lines = append(lines, awaited.CutAdvice(l.ID))
+		lines = append(lines, taskopts.CutAdvice(l.ID))
 	}
 	lines = append(lines, purpose+", run the cell with this first line:", o.firstLine(report.ID, view.StepResumeValue(report))+" "+choice)
 	e.text = strings.Join(lines, "\n")

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -70,7 +70,7 @@ func (r *run) undo(s step) error {
 	if to == 0 {
 		return errors.New("the namespace has no earlier version; %reset empties it")
 	}
-	ctx := remark.To(r.wait, func(text string) { r.out.note("%s", text) })
+	ctx := warning.To(r.wait, func(text string) { r.out.note("%s", text) })
 	if err := r.namespace().Restore(ctx, to); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (r *run) undoStep(id string, args []string) error {
 	if err != nil {
 		return err
 	}
-	ctx := remark.To(r.wait, func(text string) { r.out.note("%s", text) })
+	ctx := warning.To(r.wait, func(text string) { r.out.note("%s", text) })
 	restored, err := r.conn.View(targets...).Undo(ctx, id)
 	if err == nil || len(restored) > 0 {
 		r.out.note("Took back step %s, and restored %d of %d namespaces.", id, len(restored), len(targets))

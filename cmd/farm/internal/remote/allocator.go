@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/remote/slurm"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
@@ -31,7 +31,7 @@ const (
 	ViaSlurm = "slurm"
 	// OptionsLabel keeps a job out of the allocations of other jobs.
 	// The scheduler knows this name, see its file task_allocation.go.
-	OptionsLabel = label.Allocation
+	OptionsLabel = kinds.AllocationLabel
 	// OwnLabel has the value OwnValue with SlurmConfig.OneAttempt. It keeps such a job from the workers of "farm worker --slurm",
 	// and from the reuse of results that come from shared allocations. The scheduler knows this label too.
 	OwnLabel = "slurm-allocation"

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -75,7 +75,7 @@ func DeploymentSettings(i *tasks.DeploymentInfo, line func(name, text string)) {
 	if i.Slots > 0 {
 		line("slots", strconv.Itoa(i.Slots))
 	}
-	for _, arg := range label.Format(i.Args) {
+	for _, arg := range kinds.FormatLabels(i.Args) {
 		line("arg", arg)
 	}
 	for _, l := range taskopts.Of(i).Lines() {

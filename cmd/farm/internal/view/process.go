@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"farm/internal/command/argv"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
 	"farm/tasks"
 )
@@ -47,7 +47,7 @@ func (p ProcessJSON) Lines(line func(name, text string)) {
 	}
 	line("arguments", argv.Quote(p.Argv))
 	line("command", argv.Quote(p.Command))
-	for _, variable := range label.Format(p.Env) {
+	for _, variable := range kinds.FormatLabels(p.Env) {
 		line("env", variable)
 	}
 	line("input", string(p.Input))

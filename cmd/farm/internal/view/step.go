@@ -9,9 +9,7 @@ import (
 	"strings"
 
 	"farm/internal/work/group"
-	"farm/internal/work/remark"
-	"farm/internal/work/rerun"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -61,7 +59,7 @@ func IsComplete(r *tasks.StepReport) bool {
 // interface may then advise --resume, which would complete the earlier step with other code.
 func IsIDConflict(err error) bool {
 	_, hasRun := errors.AsType[*tasks.TaskError](err)
-	isOfOtherToken := errors.Is(err, tasks.ErrDenied) && wording.IsUsedID(err)
+	isOfOtherToken := errors.Is(err, tasks.ErrDenied) && warning.IsUsedID(err)
 	return !hasRun && (errors.Is(err, tasks.ErrConflict) || isOfOtherToken)
 }
 
@@ -93,7 +91,7 @@ func MessageWarning(ctx context.Context, v *tasks.View, command string) (string,
 		return "", err
 	}
 	if len(m.HalfRounds) > 0 {
-		return remark.UnfinishedLoop(m.HalfRounds[0], m.StoredRounds, ""), nil
+		return warning.UnfinishedLoop(m.HalfRounds[0], m.StoredRounds, ""), nil
 	}
 	var facts []string
 	if m.Cells > 0 {
@@ -124,7 +122,7 @@ func ReceiptText(i *tasks.Info) string {
 	if i.RanAt.IsZero() {
 		return ""
 	}
-	text := "the task has succeeded on " + rerun.Date(i.RanAt) + ", and has expired since; its namespace remembers the ID"
+	text := "the task has succeeded on " + warning.Date(i.RanAt) + ", and has expired since; its namespace remembers the ID"
 	if i.ResultGone {
 		text += "; its value and output are gone"
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
@@ -41,7 +41,7 @@ func LevelWaits(s *tasks.Status) string {
 
 // LabelsAndHandlers lists the labels and handlers of a worker for a table.
 func LabelsAndHandlers(labels map[string]string, handlers []string) string {
-	texts := label.Format(labels)
+	texts := kinds.FormatLabels(labels)
 	for _, h := range handlers {
 		texts = append(texts, "handler "+h)
 	}

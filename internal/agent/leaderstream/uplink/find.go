@@ -15,7 +15,6 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/credential"
-	"farm/internal/work/feature"
 )
 
 // Times of the search for the leader.
@@ -32,7 +31,7 @@ const (
 	warnEvery = 10 * time.Second
 	// refreshEvery is the longest time between two questions to a leader for the members.
 	refreshEvery = time.Minute
-	// levelWait is the time that a leader has to raise its farm to feature.Floor. A new farm begins at level 1, and a
+	// levelWait is the time that a leader has to raise its farm to api.FloorLevel. A new farm begins at level 1, and a
 	// leader of the last release raises the level only after all members have answered.
 	levelWait = 10 * time.Second
 )
@@ -214,7 +213,7 @@ func (s *search) keepAsking(addr, cluster string) {
 		case a.err != nil:
 			s.dialer.Failed(addr)
 			hangUp() // gRPC would wait ever longer before it connects again
-		case at.Leads && at.Cluster != "" && at.Level >= feature.Floor:
+		case at.Leads && at.Cluster != "" && at.Level >= api.FloorLevel:
 			a.channel = channel
 		case !at.Leads && at.Leader == addr:
 			hangUp() // the leader's address is forwarded to another node, so the next connection needs a relay
@@ -247,12 +246,12 @@ func (s *search) locate(channel *credential.Channel, cluster string) (*api.Locat
 }
 
 // isBelowFloor reports whether a node leads a farm whose feature level is too low for this worker.
-func isBelowFloor(at *api.Location) bool { return at.Leads && at.Level < feature.Floor }
+func isBelowFloor(at *api.Location) bool { return at.Leads && at.Level < api.FloorLevel }
 
 // olderFarm returns the refusal for a farm that is older than the last release.
 func olderFarm(evidence string) error {
 	return status.Errorf(codes.PermissionDenied, "%s, but this worker needs feature level %d: upgrade all nodes to release 0.%[2]d or later, "+
-		"and start them without --hold-level", evidence, feature.Floor)
+		"and start them without --hold-level", evidence, api.FloorLevel)
 }
 
 // refusalIn returns an error if an answer makes the search pointless. Once the worker has found its farm, only

@@ -14,7 +14,6 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/testutil/faketime"
-	"farm/internal/work/feature"
 )
 
 // leader is a node that leads, and names any members.
@@ -37,7 +36,7 @@ func startLeader(t *testing.T) *leader {
 	}
 	n := &leader{addr: l.Addr().String(), server: grpc.NewServer()}
 	n.members.Store(&[]string{n.addr})
-	n.level.Store(feature.Floor)
+	n.level.Store(api.FloorLevel)
 	api.RegisterLocatorServer(n.server, n)
 	go n.server.Serve(l)
 	t.Cleanup(n.server.Stop)
@@ -71,7 +70,7 @@ func TestWorkerFindsNodesThatJoinedAfterIt(t *testing.T) {
 func TestWorkerRefusesAFarmBelowTheFloor(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		n := startLeader(t)
-		n.level.Store(feature.Floor - 1)
+		n.level.Store(api.FloorLevel - 1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := New(Config{Worker: "w", Join: []string{n.addr}, Log: slog.New(slog.DiscardHandler)}).Dial(ctx)
@@ -85,11 +84,11 @@ func TestWorkerWaitsWhileANewFarmRaisesItsLevel(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		n := startLeader(t)
 		n.level.Store(1)
-		time.AfterFunc(5*time.Second, func() { n.level.Store(feature.Floor) })
+		time.AfterFunc(5*time.Second, func() { n.level.Store(api.FloorLevel) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := New(Config{Worker: "w", Join: []string{n.addr}, Log: slog.New(slog.DiscardHandler)}).Dial(ctx)
-		if err != nil || n.level.Load() != feature.Floor {
+		if err != nil || n.level.Load() != api.FloorLevel {
 			t.Errorf("the search has ended at level %d with %v", n.level.Load(), err)
 		}
 	})

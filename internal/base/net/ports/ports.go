@@ -12,7 +12,7 @@ import (
 	"runtime"
 	"syscall"
 
-	"farm/internal/base/sys/filelock"
+	"farm/internal/base/disk"
 )
 
 // Random ports are in [Low, High). The system takes the ports of outgoing connections from a higher
@@ -34,7 +34,7 @@ type Claim struct{ locks []*os.File }
 func (c *Claim) Reserve(addrs ...string) (taken string) {
 	var added Claim
 	for _, addr := range addrs {
-		if errors.Is(added.lock(addr), filelock.ErrHeld) || !IsFree(addr) {
+		if errors.Is(added.lock(addr), disk.ErrLocked) || !IsFree(addr) {
 			added.Release()
 			return addr
 		}
@@ -61,7 +61,7 @@ func (c *Claim) ReserveAny(n int) (addrs []string, err error) {
 // Release gives up all ports of the claim. So does the end of the process.
 func (c *Claim) Release() {
 	for _, f := range c.locks {
-		_ = filelock.Release(f) // the file is empty
+		_ = disk.ReleaseLock(f) // the file is empty
 	}
 	c.locks = nil
 }
@@ -79,7 +79,7 @@ func (c *Claim) lock(addr string) error {
 		return err
 	}
 	c.locks = append(c.locks, f)
-	return filelock.Try(f, filelock.Exclusive)
+	return disk.TryLock(f, disk.ExclusiveLock)
 }
 
 // IsFree reports whether nothing listens on an address.

@@ -2,7 +2,7 @@
 // little. Package farm/internal/value/internal/track explains the whole mechanism.
 package changes
 
-import "farm/internal/base/sys/gcpace"
+import "farm/internal/base/memory/gcpace"
 
 // Storing adapts the way in which a live namespace stores its variables to the child of a worker.
 type Storing struct {

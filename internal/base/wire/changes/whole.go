@@ -13,7 +13,7 @@ const (
 )
 
 // Cause is the reason why a task has loaded or encoded a whole variable. Stored tasks and released programs contain these
-// words, so they never change their meaning. Package internal/work/slow explains them to users, and adds the causes that only a
+// words, so they never change their meaning. Package internal/work/warning explains them to users, and adds the causes that only a
 // worker knows.
 type Cause string
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"unicode/utf8"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 )
 
 // UnserializableError is returned by Encode for a variable that contains a value which cannot be

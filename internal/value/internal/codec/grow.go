@@ -4,7 +4,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 )
 
 // Nodes convert values, and must survive a value that is too large for them. So the lists and buffers whose size depends on

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/text/jsonfields"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/value/internal/codec"

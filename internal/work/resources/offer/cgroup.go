@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/mountinfo"
+	"farm/internal/base/disk"
 )
 
 // GroupMemory returns the lowest memory limit of this process's control groups and their parents, in bytes.
@@ -67,7 +67,7 @@ func groupFolders(root fs.FS, controller string) (dirs []string) {
 			groups["cgroup"] = f[2]
 		}
 	}
-	for m := range mountinfo.Parse(readFile(root, "proc/self/mountinfo")) {
+	for m := range disk.ParseMounts(readFile(root, "proc/self/mountinfo")) {
 		if groups[m.Type] == "" || (m.Type == "cgroup" && !slices.Contains(m.Options, controller)) {
 			continue
 		}

@@ -14,12 +14,12 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
-	"farm/internal/base/sys/stack"
+	"farm/internal/base/memory"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/command/argv"
 	"farm/internal/sandbox"
 	"farm/internal/sandbox/confine"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/resources"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/runner"
@@ -104,7 +104,7 @@ func (x *execution) Discard() {
 
 // run runs the attempt and reports its end.
 func (x *execution) run() {
-	stack.Grow()
+	memory.GrowStack()
 	defer x.cancel(nil)
 	report, err := x.runInFolder()
 	if err != nil {
@@ -472,7 +472,7 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 // failureOf returns the failure for an error, or nil if the task is not to blame.
 func (x *execution) failureOf(err error) *outcome.Failure {
 	f := runner.Blame(err)
-	if _, lacksProduct := errors.AsType[product.Error](err); f != nil && f.Kind != outcome.Cancelled && !lacksProduct {
+	if _, lacksProduct := errors.AsType[mapjob.InputError](err); f != nil && f.Kind != outcome.Cancelled && !lacksProduct {
 		f.Message += " on worker " + x.cfg.Worker
 		f.Message, f.Advice = f.Text()+x.lastErrors.Text(), ""
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/stack"
+	"farm/internal/base/memory"
 	"farm/internal/command/named"
 	"farm/internal/worker/internal/outcome"
 )
@@ -48,7 +48,7 @@ func (x *execution) awaitLook(look func() error) error {
 	defer cancel()
 	done := make(chan error, 1)
 	go func() {
-		stack.Grow()
+		memory.GrowStack()
 		done <- look()
 	}()
 	select {

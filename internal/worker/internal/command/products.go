@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 
 	"farm/internal/agent"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/command/argv"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/workdir"
 )
@@ -29,10 +29,10 @@ func (x *execution) readProducts(contents *workdir.Contents) error {
 		want := agent.Wanted{Results: i == 0 || a.Assign.Feeds[0].All, Files: agent.WantsFiles(a, i)}
 		err := x.Agent.EachProduct(x.ctx, a, i, want, func(p agent.Product) error {
 			if p.Refusal != nil {
-				return product.Error{TaskError: p.Refusal}
+				return mapjob.InputError{TaskError: p.Refusal}
 			}
 			if p.Files != nil {
-				*files = append(*files, product.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files})
+				*files = append(*files, mapjob.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files})
 			}
 			if !want.Results {
 				return nil

@@ -3,7 +3,7 @@ package outcome
 import (
 	"time"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 )
 
 // LargeResponse is the size in bytes from which a response needs memory of the Budget.

@@ -9,8 +9,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/base/text/advice"
 	"farm/internal/work/resources"
+	"farm/internal/work/warning/advice"
 )
 
 // Causes of failures, as in api.TaskError.Kind.

@@ -2,7 +2,7 @@ package program
 
 import (
 	"farm/internal/agent"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 )
 
 // resident is a process for methods in the agent's account of memory. The memory of a process for functions
@@ -47,7 +47,7 @@ func (r resident) Worth() agent.Worth {
 // Evict implements agent.Process.
 func (r resident) Evict() {
 	if r.receiver != nil {
-		r.receiver.namespace.Unload(slow.Memory)
+		r.receiver.namespace.Unload(warning.SlowMemory)
 	}
 	if r.hasSmallContext() {
 		r.executor.contexts.displace(r.identity.namespace)

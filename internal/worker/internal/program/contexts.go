@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/work/resources/offer"
 )
 

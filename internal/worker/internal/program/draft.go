@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/runner"
 	"farm/internal/worker/internal/subprocess"

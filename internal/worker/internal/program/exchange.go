@@ -8,14 +8,14 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/text"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/resources"
-	"farm/internal/work/taskopts/batches"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/runner"
 	"farm/internal/worker/internal/subprocess"
@@ -109,8 +109,8 @@ func (c *exchange) converse() (spent bool, err error) {
 		c.buf = nil
 	}
 	limit, restarts := c.timeout, 0
-	if batches.IsTrial(c.attempt.Work, c.attempt.Number) && c.request.YieldAfter == 0 {
-		limit = min(limit, batches.TrialTime)
+	if mapjob.IsTrial(c.attempt.Work, c.attempt.Number) && c.request.YieldAfter == 0 {
+		limit = min(limit, mapjob.TrialTime)
 	} else if c.request.Job != "" { // each input of a job has its own timeout
 		restarts = len(c.request.Inputs) - 1
 	}

@@ -10,11 +10,11 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/stack"
+	"farm/internal/base/memory"
 	"farm/internal/program/protocol"
 	"farm/internal/sandbox"
-	"farm/internal/work/slow"
 	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/runner"
 	"farm/internal/worker/internal/subprocess"
@@ -147,7 +147,7 @@ func (x *execution) interrupt(reason subprocess.Interruption) {
 
 // run runs the attempt and reports its end.
 func (x *execution) run() {
-	stack.Grow()
+	memory.GrowStack()
 	defer x.cancel()
 	var report attempts.Report
 	var err error
@@ -362,7 +362,7 @@ func (x *execution) prepare() (err error) {
 	}
 	p := &process{identity: x.identity}
 	if x.method != nil {
-		x.attempt.Unload(slow.NewProcess)
+		x.attempt.Unload(warning.SlowNewProcess)
 		p.supplement, p.widestSupplement, p.receiver = x.leastSupplement(), x.leastSupplement(), x.newReceiver()
 	}
 	defer func() {

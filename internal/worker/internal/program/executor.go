@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/namespace"
 	"farm/internal/sandbox"
 	"farm/internal/work/kinds"

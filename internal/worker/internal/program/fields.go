@@ -12,14 +12,14 @@ import (
 
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/base/wire/changes"
 	"farm/internal/base/wire/frame"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"
 	"farm/internal/program/protocol"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/subprocess"
 )
@@ -170,7 +170,7 @@ func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 		if err := c.fetchLacking(); err != nil {
 			return nil, nil, err
 		}
-		c.attempt.Unload(slow.Changed, key)
+		c.attempt.Unload(warning.SlowChanged, key)
 		parts, size = large.Chunks(), large.Size()
 		if c.measures { // the process cannot ask while it receives, and announces the end of its loading
 			if err := c.setSupplement(c.maxSupplement()); err != nil {

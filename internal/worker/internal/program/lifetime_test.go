@@ -21,7 +21,7 @@ import (
 	"farm/internal/agent"
 	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"

@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/work/kinds"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 )
 
 // This file lets the small namespaces of a deployment share processes. An object is the receiver of one namespace in such a
@@ -168,7 +168,7 @@ func (x *execution) takeShared() (p *process) {
 		return nil
 	default:
 		p, r = x.takeIdle(id), x.newReceiver()
-		x.attempt.Namespace.Unload(slow.NewProcess)
+		x.attempt.Namespace.Unload(warning.SlowNewProcess)
 	}
 	if p != nil {
 		p.receiver = r

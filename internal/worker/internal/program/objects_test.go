@@ -14,8 +14,8 @@ import (
 
 	"farm/embedded"
 	"farm/internal/agent/leaderstream/uplink"
+	"farm/internal/api"
 	"farm/internal/testutil/tier"
-	"farm/internal/work/feature"
 	"farm/internal/worker"
 	"farm/internal/worker/internal/program"
 	"farm/internal/worker/internal/program/testdata/objects"
@@ -208,7 +208,7 @@ func onWorker(t *testing.T, cacheBytes int64) user {
 	farm, err := embedded.Open(t.Context(), t.TempDir(), embedded.Options{Slots: 1, Open: true})
 	u.must(err)
 	log := slog.New(slog.DiscardHandler)
-	link := uplink.New(uplink.Config{Worker: "far", Join: farm.Addrs(), Level: feature.Floor, Log: log})
+	link := uplink.New(uplink.Config{Worker: "far", Join: farm.Addrs(), Level: api.FloorLevel, Log: log})
 	w, err := worker.New(worker.Setup{ID: "far", Slots: 3, Dial: link.Dial, Parts: link, Logger: log,
 		Allow: worker.Allowance{Kinds: []string{"programs"}, WorkDir: t.TempDir()}, Limits: worker.Limits{CacheBytes: cacheBytes}})
 	u.must(err)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/program/protocol"
 	"farm/internal/worker/internal/subprocess"
 )

@@ -12,7 +12,7 @@ import (
 
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"
 	"farm/internal/sandbox"

@@ -7,7 +7,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/tables/records"
 	"farm/internal/value/arguments"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 )
 
 // The worker converts the products of earlier jobs for the function, so the process gets ordinary inputs. A batch
@@ -18,7 +18,7 @@ import (
 type stageCalls struct {
 	*agent.Arguments
 	converter *arguments.Converter
-	inherited []product.Files // of the current request
+	inherited []mapjob.Files // of the current request
 	// A failure can come from the remains of an earlier request, and then the attempt begins again. Each
 	// request then gets a new process, so that this happens only once.
 	needsNewProcesses bool
@@ -42,7 +42,7 @@ func (x *execution) readProducts() error {
 	}
 	parameters, err := records.DecodeType(a.JobSpec.GetInputType())
 	if err != nil {
-		return product.Errorf(product.Unusable, "the job does not describe the parameters of %.100s (%v): submit the stage with the source of its program", x.request.Call, err)
+		return mapjob.InputErrorf(mapjob.Unusable, "the job does not describe the parameters of %.100s (%v): submit the stage with the source of its program", x.request.Call, err)
 	}
 	list, err := x.Agent.ReadArguments(x.ctx, a.Attempt, agent.Wanted{Results: !parameters.TakesNothing(), Files: true})
 	if err != nil {
@@ -59,7 +59,7 @@ func (x *execution) requestNextProducts() bool {
 	s, q := x.stage, &x.request
 	q.Inputs, q.Exact, s.inherited = nil, nil, nil
 	bytes := 0
-	for i := len(x.results.JSON); i < len(s.Inputs) && bytes < product.MaxBatchBytes && s.inherited == nil; i++ {
+	for i := len(x.results.JSON); i < len(s.Inputs) && bytes < mapjob.MaxBatchBytes && s.inherited == nil; i++ {
 		if len(q.Inputs) > 0 && s.Files[i] != nil {
 			break
 		}

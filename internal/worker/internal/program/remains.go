@@ -3,7 +3,7 @@ package program
 import (
 	"errors"
 
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/workdir"
 )
@@ -56,7 +56,7 @@ func (x *execution) mayBlame(r remains, f *outcome.Failure, err error) bool {
 	case outcome.Crash, outcome.Exit: // a timer of another object can end the process
 		return r.goroutines || r.hiddenTemp || r.otherObjects
 	case outcome.Timeout: // the farm divides a trial anyway
-		return r.goroutines && !batches.IsTrial(x.attempt.Work, x.attempt.Number)
+		return r.goroutines && !mapjob.IsTrial(x.attempt.Work, x.attempt.Number)
 	}
 	return false
 }

@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/program/protocol"
 	"farm/internal/worker/internal/outcome"

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"time"
 
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/wire"
 	"farm/internal/program/protocol"
 	"farm/internal/sandbox"

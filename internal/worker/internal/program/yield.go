@@ -4,16 +4,16 @@ import (
 	"time"
 
 	"farm/internal/program/protocol"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 )
 
-// A slow batch ends between two inputs, as package batches explains. The process watches the time,
+// A slow batch ends between two inputs, as package mapjob explains. The process watches the time,
 // because the worker does not see each input. A batch can need several processes, for example after
 // a panic, and they share that time. It begins when the first process has run its init functions.
 
 // planYield tells the next request how much time is left.
 func (c *exchange) planYield() {
-	after := batches.YieldAfter(c.attempt.Assign, c.attempt.Work)
+	after := mapjob.YieldAfter(c.attempt.Assign, c.attempt.Work)
 	if after == 0 || !c.canYield {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"farm/tasks"
 )
 
-// slowInput is a cell and a program. Input 40 outlasts batches.YieldTime.
+// slowInput is a cell and a program. Input 40 outlasts mapjob.YieldTime.
 const slowInput = `package main
 
 import (

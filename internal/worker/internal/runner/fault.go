@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/base/sys/headroom"
-	"farm/internal/base/text/advice"
+	"farm/internal/base/memory/headroom"
+	"farm/internal/work/warning/advice"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/workdir"
 )

@@ -10,8 +10,8 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/base/text/advice"
 	"farm/internal/work/kinds"
+	"farm/internal/work/warning/advice"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/workdir"
 )

@@ -12,8 +12,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/product"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/subprocess"
 	"farm/internal/worker/internal/workdir"
@@ -42,7 +41,7 @@ func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
 	if f != nil { // the last words often have the cause
 		c.Outcome.StdoutEnd, c.Outcome.StderrEnd = r.Stdout.End(r.base.Stored.OutputBytes), r.Stderr.End(r.base.Stored.OutputBytes)
 	}
-	if started := len(c.Outcome.Results); started > 0 && batches.YieldAfter(r.Assign, r.Work) > 0 {
+	if started := len(c.Outcome.Results); started > 0 && mapjob.YieldAfter(r.Assign, r.Work) > 0 {
 		c.Unstarted = uint32(max(len(r.Work.Inputs)-started, 0))
 	}
 	report := attempts.Report{Complete: c, Chunks: r.base.Stored.Seal(c, r.Assign, f)}
@@ -63,9 +62,9 @@ func (r *Attempt) explainRefused(failed []*api.InputError) *outcome.Failure {
 			mayRecover = true
 		}
 	}
-	own := slices.DeleteFunc(slices.Clone(failed), func(x *api.InputError) bool { return x.Error.Kind == product.Skipped })
+	own := slices.DeleteFunc(slices.Clone(failed), func(x *api.InputError) bool { return x.Error.Kind == mapjob.Skipped })
 	if len(own) == 0 {
-		return &outcome.Failure{Kind: product.Skipped, Message: failed[0].Error.Message, Permanent: true}
+		return &outcome.Failure{Kind: mapjob.Skipped, Message: failed[0].Error.Message, Permanent: true}
 	}
 	f := outcome.InputsFailed(fmt.Sprintf("input %d: %s", r.Work.First+uint64(own[0].Index), own[0].Error.Message), len(own))
 	f.Kind, f.Permanent = own[0].Error.Kind, !mayRecover
@@ -93,7 +92,7 @@ func Blame(err error) *outcome.Failure {
 	if why := agent.DescribeShortage(err); why != "" {
 		return &outcome.Failure{Kind: outcome.Limit, Message: why, Advice: agent.ShortageAdvice}
 	}
-	if e, ok := errors.AsType[product.Error](err); ok {
+	if e, ok := errors.AsType[mapjob.InputError](err); ok {
 		return &outcome.Failure{Kind: e.Kind, Message: e.Message, Permanent: true}
 	}
 	if e, ok := errors.AsType[*workdir.TaskError](err); ok {

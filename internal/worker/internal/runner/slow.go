@@ -6,7 +6,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/base/wire/changes"
-	"farm/internal/work/slow"
+	"farm/internal/work/warning"
 )
 
 // maxStepText limits each text of a slow step in bytes, because the worker does not trust the process.
@@ -32,7 +32,7 @@ func (r *Attempt) RecordWhole(w changes.Whole) {
 // recordLoad tells the namespace that a variable was loaded, and returns the cause.
 func (r *Attempt) recordLoad(w changes.Whole) changes.Cause {
 	if r.Namespace == nil {
-		return slow.Transaction
+		return warning.SlowTransaction
 	}
 	r.base.Agent.Lock()
 	defer r.base.Agent.Unlock()

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/sys/quietpipe"
+	"farm/internal/base/process/quietpipe"
 )
 
 func TestHeldOutputStaysInItsPipe(t *testing.T) {

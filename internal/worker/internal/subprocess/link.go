@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/base/sys/headroom"
-	"farm/internal/base/sys/quietpipe"
+	"farm/internal/base/memory/headroom"
+	"farm/internal/base/process/quietpipe"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
 	"farm/internal/worker/internal/outcome"

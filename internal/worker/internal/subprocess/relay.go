@@ -8,11 +8,11 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
-	"farm/internal/value/checkpoint"
+	"farm/internal/value"
 )
 
 // maxCheckpointFrame is the greatest size of the body of a child's frame, in bytes.
-const maxCheckpointFrame = checkpoint.MaxBytes + 32
+const maxCheckpointFrame = value.MaxCheckpointBytes + 32
 
 // CheckpointStore has the methods of agent.Agent for checkpoints.
 type CheckpointStore interface {

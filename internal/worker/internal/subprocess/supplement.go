@@ -1,7 +1,7 @@
 package subprocess
 
 import (
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/wire"
 	"farm/internal/work/resources"
 )

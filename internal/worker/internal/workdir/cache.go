@@ -20,10 +20,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/api"
-	"farm/internal/base/sys/filelock"
-	"farm/internal/base/text/advice"
+	"farm/internal/base/disk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
+	"farm/internal/work/warning/advice"
 )
 
 const (
@@ -217,7 +217,7 @@ func (c *cache) download(ctx context.Context, path string, m *api.Manifest) erro
 	}
 	value := c.cfg.Download(ctx, m)
 	defer value.Close()
-	locked := filelock.Wait(f, filelock.Exclusive)
+	locked := disk.WaitLock(f, disk.ExclusiveLock)
 	_, err = io.Copy(f, value)
 	if err := cmp.Or(err, locked, f.Close(), os.Chtimes(path, time.Time{}, earlier())); err != nil {
 		return err
@@ -234,7 +234,7 @@ func awaitWriters(path string) error {
 		return err
 	}
 	defer f.Close()
-	return filelock.Wait(f, filelock.Shared)
+	return disk.WaitLock(f, disk.SharedLock)
 }
 
 // cancellable is a reader that fails when a context has ended.

@@ -14,7 +14,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 )
 
 // tempSuffix follows a folder's path in the path of its temporary folder.
@@ -52,7 +52,7 @@ type Folder struct {
 
 // Take returns a folder for the caller alone, if possible one that already has these files of Contents. shared can
 // be nil. The caller must call Prepare before each call, and Release or Remove at the end.
-func (d *Dir) Take(shared *api.Manifest, common ...product.Files) (*Folder, error) {
+func (d *Dir) Take(shared *api.Manifest, common ...mapjob.Files) (*Folder, error) {
 	f, err := d.idleOrNew(sharedKeyOf(shared, common))
 	if err == nil {
 		d.mu.Lock()

@@ -9,9 +9,9 @@ import (
 	"os"
 
 	"farm/internal/api"
-	"farm/internal/base/text/advice"
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
+	"farm/internal/work/warning/advice"
 )
 
 // The run of a stage inherits the files that earlier jobs have created. It gets its own copies, as it does of
@@ -22,7 +22,7 @@ import (
 const maxCachedBundles = 64
 
 // sharedKeyOf identifies the files that a folder keeps from one call to the next. It is "" if there are none.
-func sharedKeyOf(shared *api.Manifest, common []product.Files) string {
+func sharedKeyOf(shared *api.Manifest, common []mapjob.Files) string {
 	if len(common) == 0 {
 		return keyOf(shared)
 	}
@@ -34,25 +34,25 @@ func sharedKeyOf(shared *api.Manifest, common []product.Files) string {
 }
 
 // placeInherited places the files that only this call gets.
-func (f *Folder) placeInherited(ctx context.Context, root *os.Root, list []product.Files) error {
-	return f.dir.eachBundle(ctx, list, false, func(origin *product.Files, r *bundle.Reader) error {
+func (f *Folder) placeInherited(ctx context.Context, root *os.Root, list []mapjob.Files) error {
+	return f.dir.eachBundle(ctx, list, false, func(origin *mapjob.Files, r *bundle.Reader) error {
 		return f.unpack(root, r, f.input, earlier(), origin)
 	})
 }
 
 // placeCommon places the missing common files, or all if none is missing because the folder is new.
-func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []product.Files, missing []*placed) error {
+func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []mapjob.Files, missing []*placed) error {
 	throughCache := len(list) <= maxCachedBundles
 	if len(missing) == 0 {
 		if f.shared == nil {
 			f.shared = map[string]*placed{}
 		}
-		return f.dir.eachBundle(ctx, list, throughCache, func(origin *product.Files, r *bundle.Reader) error {
+		return f.dir.eachBundle(ctx, list, throughCache, func(origin *mapjob.Files, r *bundle.Reader) error {
 			return f.unpack(root, r, f.shared, earlier(), origin)
 		})
 	}
-	var damaged []product.Files
-	isDamaged := map[*product.Files]bool{}
+	var damaged []mapjob.Files
+	isDamaged := map[*mapjob.Files]bool{}
 	for _, p := range missing {
 		if p.Kind == bundle.Folder {
 			if err := f.place(root, p, nil); err != nil {
@@ -62,7 +62,7 @@ func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []product.
 			damaged, isDamaged[p.origin] = append(damaged, *p.origin), true
 		}
 	}
-	return f.dir.eachBundle(ctx, damaged, throughCache, func(_ *product.Files, r *bundle.Reader) error {
+	return f.dir.eachBundle(ctx, damaged, throughCache, func(_ *mapjob.Files, r *bundle.Reader) error {
 		return r.Each(func(e bundle.Entry, content io.Reader) error {
 			if p := f.shared[e.Name]; p.present != f.sweeps {
 				return f.place(root, p, content)
@@ -73,11 +73,11 @@ func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []product.
 }
 
 // eachBundle calls visit with each bundle of a list.
-func (d *Dir) eachBundle(ctx context.Context, list []product.Files, throughCache bool, visit func(*product.Files, *bundle.Reader) error) error {
+func (d *Dir) eachBundle(ctx context.Context, list []mapjob.Files, throughCache bool, visit func(*mapjob.Files, *bundle.Reader) error) error {
 	if len(list) == 0 {
 		return nil
 	}
-	read := func(files *product.Files, content io.Reader) error {
+	read := func(files *mapjob.Files, content io.Reader) error {
 		r, err := bundle.NewReader(content)
 		if err != nil {
 			return fmt.Errorf("the files of %s: %w", describe(files), err)
@@ -123,7 +123,7 @@ func (f *Folder) rivalOf(e bundle.Entry) *placed {
 
 // settleClash returns the error for an entry whose place a rival has. There is none if the stage has attached a
 // file that an earlier job has produced with the same content, such as a script whose mode that job has set.
-func settleClash(rival *placed, e bundle.Entry, origin *product.Files, content io.Reader) error {
+func settleClash(rival *placed, e bundle.Entry, origin *mapjob.Files, content io.Reader) error {
 	if origin != nil && rival.origin != nil {
 		err := fmt.Errorf("both %s and %s have created %.200q", describe(rival.origin), describe(origin), rival.Name)
 		return &TaskError{advice.Add(err, "let each run choose its own name, for example with {/.}, or write the file into $TMPDIR if no later stage needs it"), true}
@@ -142,6 +142,6 @@ func settleClash(rival *placed, e bundle.Entry, origin *product.Files, content i
 	return &TaskError{advice.Add(err, "rename one, or move your own copy away if the stage should get the created one"), true}
 }
 
-func describe(files *product.Files) string {
+func describe(files *mapjob.Files) string {
 	return fmt.Sprintf("input %d of job %s", files.Position, files.Job)
 }

@@ -10,13 +10,13 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
 )
 
 func TestCommonFilesArriveOnce(t *testing.T) {
 	r := newRig(t, Config{})
 	index := tree{"index/a": "a", "index/b": "b", "empty/": ""}
-	c := Contents{Common: []product.Files{{Job: "j", Bundle: r.bundle(index)}}}
+	c := Contents{Common: []mapjob.Files{{Job: "j", Bundle: r.bundle(index)}}}
 	first, second := r.prepared(c), r.prepared(c)
 	expectTree(t, second.Path(), index)
 	must(t, os.WriteFile(first.Path()+"/index/a", []byte("changed"), 0o666), os.Remove(first.Path()+"/empty"))
@@ -48,7 +48,7 @@ func TestManyCommonBundlesShareTheirRequests(t *testing.T) {
 	for i := range maxCachedBundles + 1 {
 		name := fmt.Sprint("out/", i)
 		m := r.bundle(tree{name: name})
-		c.Common = append(c.Common, product.Files{Job: "j", Position: uint64(i), Bundle: m})
+		c.Common = append(c.Common, mapjob.Files{Job: "j", Position: uint64(i), Bundle: m})
 		all[name], chunks[chunk.Hash(m.Hashes)] = name, r.values[keyOf(m)]
 	}
 	r.cfg.DownloadAll = func(ctx context.Context, values []*api.Manifest) *transfer.Reader {

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/api"
-	"farm/internal/base/text/advice"
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/product"
+	"farm/internal/work/mapjob"
+	"farm/internal/work/warning/advice"
 )
 
 // Contents lists the files and links that a call finds in its folder.
@@ -29,7 +29,7 @@ type Contents struct {
 	Attributes    bool              // Collect keeps the modes of the files and the order of their times
 
 	// The files from earlier jobs of a pipeline. The folder keeps the Common ones like the shared files, for the next call.
-	Inherited, Common []product.Files
+	Inherited, Common []mapjob.Files
 }
 
 // datedSpan is the time within which the files of a bundle seem to have been written. The shared files have the span
@@ -43,8 +43,8 @@ type placed struct {
 	sum     uint64    // of the content
 	date    time.Time // of its last modification
 	stamp   stamp
-	present int            // the last sweep after which it was in its place
-	origin  *product.Files // nil unless it is from an earlier job
+	present int           // the last sweep after which it was in its place
+	origin  *mapjob.Files // nil unless it is from an earlier job
 }
 
 // seed is secret, so no call can make two contents with the same sum.
@@ -204,7 +204,7 @@ func (d *Dir) readCached(ctx context.Context, m *api.Manifest, read func(*os.Fil
 }
 
 // unpack places all files of a bundle, and adds them to all, which is f.shared or f.input. newest is the time of the last one.
-func (f *Folder) unpack(root *os.Root, r *bundle.Reader, all map[string]*placed, newest time.Time, origin *product.Files) error {
+func (f *Folder) unpack(root *os.Root, r *bundle.Reader, all map[string]*placed, newest time.Time, origin *mapjob.Files) error {
 	dates := bundle.NewDates(r.Entries, newest, datedSpan)
 	return r.Each(func(e bundle.Entry, content io.Reader) error {
 		if rival := f.rivalOf(e); rival != nil {

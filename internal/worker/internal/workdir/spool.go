@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/chunk/bundle"
 )
 

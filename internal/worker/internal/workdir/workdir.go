@@ -29,9 +29,9 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/sys/filelock"
-	"farm/internal/base/text/advice"
+	"farm/internal/base/disk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/work/warning/advice"
 )
 
 // Defaults of Config, in bytes.
@@ -155,11 +155,11 @@ func lockDir(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = filelock.Try(lock, filelock.Exclusive); err == nil {
+	if err = disk.TryLock(lock, disk.ExclusiveLock); err == nil {
 		return lock, nil
 	}
 	_ = lock.Close() // nothing was written
-	if errors.Is(err, filelock.ErrHeld) {
+	if errors.Is(err, disk.ErrLocked) {
 		return nil, ErrInUse
 	}
 	return nil, err
@@ -181,7 +181,7 @@ func makePrivate(path string) error {
 func (d *Dir) Close() error {
 	close(d.closed)
 	d.background.Wait()
-	return errors.Join(removeAll(unix.AT_FDCWD, d.folders), filelock.Release(d.lock))
+	return errors.Join(removeAll(unix.AT_FDCWD, d.folders), disk.ReleaseLock(d.lock))
 }
 
 func (d *Dir) runExpiry() {

@@ -6,8 +6,9 @@ import (
 	"fmt"
 
 	"farm/internal/api"
-	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 )
 
@@ -18,7 +19,7 @@ func (r *RefusalError) Error() string { return r.Finding.Message }
 
 // checkCode checks the code of the map, and returns the warnings.
 func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
-	if finding.IsChecked(ctx) {
+	if taskopts.IsChecked(ctx) {
 		return nil, nil
 	}
 	findings, err := m.findInCode(ctx)
@@ -32,7 +33,7 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 			return nil, &RefusalError{f}
 		case !f.Refuses:
 			warnings = append(warnings, f)
-		case f.Code == finding.FoldTypes && m.continuesJob(ctx): // release 0.11 has accepted more folds
+		case f.Code == warning.FoldTypes && m.continuesJob(ctx): // release 0.11 has accepted more folds
 		case !f.UnlessDeclared || m.foldNamespaceStaysEmpty(ctx):
 			return nil, &RefusalError{f}
 		}

@@ -10,10 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 )
@@ -86,7 +85,7 @@ func hashOfNames(entries []bundle.Entry) chunk.Hash {
 
 // ScanInput returns the bundle of an input and its entries, or nil if the input has no files.
 func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*cargo.Parcel, []bundle.Entry, error) {
-	what := "the files of " + text.Input(position)
+	what := "the files of " + warning.InputName(position)
 	paths, err := m.InputFiles(input)
 	if err != nil {
 		return nil, nil, conn.Invalid(fmt.Errorf("%s: %w", what, err))
@@ -153,7 +152,7 @@ func (m *Plan) followJob(ctx context.Context) error {
 	m.Attributes = job.Spec.GetFileAttributes()
 	switch {
 	case job.Spec.KeepsFiles() && !m.Spec.KeepsFiles():
-		return fmt.Errorf("%w: %s, but with different choice of keeping output files: %s", conn.ErrConflict, wording.Existing("job", m.ID, job.State), wording.AnotherID)
+		return fmt.Errorf("%w: %s, but with different choice of keeping output files: %s", conn.ErrConflict, warning.ExistingID("job", m.ID, job.State), warning.AnotherID)
 	case job.Spec.KeepsFiles() && job.Spec.KeepFiles != m.Spec.KeepFiles: // one of the two has the default
 		followed := *m.Map
 		followed.Spec = proto.CloneOf(m.Spec)

@@ -12,8 +12,9 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/tables/records"
-	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
@@ -27,7 +28,7 @@ import (
 func (m *Plan) prepareFit(ctx context.Context) error {
 	switch {
 	case m.Spec.Call == "":
-	case finding.IsChecked(ctx):
+	case taskopts.IsChecked(ctx):
 		m.signature = records.SignatureIn(ctx)
 	case m.Program != nil:
 		m.signature = m.Program.Signature(ctx, m.Spec.Call)
@@ -45,7 +46,7 @@ func (m *Plan) prepareFit(ctx context.Context) error {
 // ReadInputs begins to read and to fit the inputs. The feed has the original ones.
 func (m *Plan) ReadInputs(ctx context.Context) (_ *describe.Feed, stop func()) {
 	switch {
-	case m.Spec.Call == "", m.Spec.GetsProducts(), finding.IsChecked(ctx): // no function gets them, or the caller has fitted them
+	case m.Spec.Call == "", m.Spec.GetsProducts(), taskopts.IsChecked(ctx): // no function gets them, or the caller has fitted them
 		return describe.NewFeed(ctx, m.Inputs)
 	case m.signature.Inputs == nil:
 		return describe.NewFeed(ctx, m.yieldUnchecked)
@@ -61,7 +62,7 @@ func (m *Plan) yieldUnchecked(yield func(json.RawMessage, error) bool) {
 	for input, err := range m.Inputs {
 		if !warned && bytes.ContainsRune(input, '{') {
 			warned = true
-			m.warn(finding.Unchecked, "farm has neither converted nor checked the inputs, because it does not know the parameters of %s; "+
+			m.warn(warning.Unchecked, "farm has neither converted nor checked the inputs, because it does not know the parameters of %s; "+
 				"a key must have the name or the json tag of its field", m.Spec.Call)
 		}
 		if !yield(input, err) {
@@ -79,9 +80,9 @@ func (m *Plan) yieldChecked(yield func(json.RawMessage, error) bool) {
 	for position := uint64(0); ; position++ {
 		fitted, original, err := inputs.Next()
 		for _, note := range inputs.Notes()[told:] {
-			code := finding.InputJSON
+			code := warning.InputJSON
 			if note == inputs.Failure() {
-				code = finding.UnfitInput
+				code = warning.UnfitInput
 			}
 			m.warn(code, "%s", note)
 			told++
@@ -97,7 +98,7 @@ func (m *Plan) yieldChecked(yield func(json.RawMessage, error) bool) {
 }
 
 func (m *Plan) warn(code, format string, args ...any) {
-	m.Findings.Warn(finding.Warning(code, m.Spec.Call, format, args...))
+	m.Findings.Warn(warning.Finding(code, m.Spec.Call, format, args...))
 }
 
 // fittedBatch returns consecutive inputs in the form in which the function gets them.
@@ -131,7 +132,7 @@ func (m *Plan) MatchTask(t *api.Task, first uint64, inputs []json.RawMessage) bo
 	same := slices.EqualFunc(inputs, t.GetInputs(), record.SameInput)
 	if same && len(t.GetFitted()) == 0 {
 		m.staysUnfitted.Store(true)
-		m.warn(finding.InputJSON, "job %s continues with unconverted inputs, as it has begun, so some keys may not reach %s; "+
+		m.warn(warning.InputJSON, "job %s continues with unconverted inputs, as it has begun, so some keys may not reach %s; "+
 			"a job with another ID converts them, but runs the work a second time", m.ID, m.Spec.Call)
 	}
 	return same

@@ -15,8 +15,8 @@ import (
 	"farm/internal/command/here"
 	"farm/internal/command/shell"
 	"farm/internal/tables/records"
-	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
@@ -201,7 +201,7 @@ func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (ms
 		return nil, err
 	}
 	if m.anyFitted.Load() && !setFitted(msg.Work, m.fittedBatch(first, inputs)) {
-		m.warn(finding.InputJSON, "an input is too large for farm to keep its original too, so stored results show it with the field names of %s", m.Spec.Call)
+		m.warn(warning.InputJSON, "an input is too large for farm to keep its original too, so stored results show it with the field names of %s", m.Spec.Call)
 	}
 	msg.Work.KeepFiles, msg.Leftovers = m.Spec.KeepFiles, api.Leftovers_LEFTOVERS_UNSTATED // the job has the default
 	msg.Work.Divisible = true

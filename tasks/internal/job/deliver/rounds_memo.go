@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/base/sys/usercache"
+	"farm/internal/base/disk"
 	"farm/internal/base/wire"
 )
 
@@ -23,7 +23,7 @@ const (
 	maxRoundMemoBytes = 64 << 20 // a longer memo gets no further record
 )
 
-func roundMemos() usercache.Folder { return usercache.Folder{Name: "rounds", Files: maxRoundMemos} }
+func roundMemos() disk.UserCache { return disk.UserCache{Name: "rounds", Files: maxRoundMemos} }
 
 // RoundsMemo records which files of one loop a folder has received.
 type RoundsMemo struct {

@@ -3,7 +3,7 @@ package read
 import (
 	"context"
 
-	"farm/internal/base/text"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/job/record"
 )
 
@@ -37,7 +37,7 @@ func (l *Limit) count(ctx context.Context, farm record.Farm, id string, x *Resul
 	}
 	l.sawCancelled = l.sawCancelled || firstCancelled
 	if l.failed == l.StopAfter {
-		l.Reached = record.StoppedError(text.StoppedJob(id, x.Position, l.StopAfter))
+		l.Reached = record.StoppedError(warning.StoppedJob(id, x.Position, l.StopAfter))
 		l.ByFarm = err == nil && job.LimitReached() && job.GetStoppedAt() <= x.Position
 	}
 	if l.ByFarm && l.HasFold {

@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )
@@ -147,7 +147,7 @@ func (r *Reader) remarkOnPrints(ctx context.Context, t *api.Task) {
 		return
 	}
 	r.sawPrints = true
-	remark.Tell(ctx, fmt.Sprintf("the function prints, and each task keeps its own output. See: farm logs %s", t.Id))
+	warning.Tell(ctx, fmt.Sprintf("the function prints, and each task keeps its own output. See: farm logs %s", t.Id))
 }
 
 // readFailure asks for the inputs of the present task, which has not succeeded, and for the number of retries.

@@ -10,8 +10,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/api/bulk"
-	"farm/internal/base/sys/budget"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/tasks/internal/conn"
 )
@@ -98,7 +98,7 @@ func (f Farm) Complete(ctx context.Context, t *api.Task) error {
 
 // reserveResult lets a server that calls the client for others wait for the memory of a task's result.
 func reserveResult(ctx context.Context, t *api.Task) error {
-	reserve := budget.OfResults(ctx)
+	reserve := memory.OfResults(ctx)
 	if reserve == nil {
 		return nil
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/awaited"
 	"farm/internal/work/kinds"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
@@ -162,7 +162,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 	if err != nil {
 		return nil, err
 	}
-	msg.Awaited = !b.plan.Detached || awaited.In(ctx)
+	msg.Awaited = !b.plan.Detached || taskopts.IsAwaited(ctx)
 	b.plan.Attachments.AskForAttributes(msg)
 	cargo.AskForSize(msg, b.plan.Attachments.Parcels...)
 	if b.folders.dir != "" && b.plan.Template != nil && b.plan.Attributes {

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"farm/internal/api"
-	"farm/internal/work/taskopts/batches"
-	"farm/internal/work/wording"
+	"farm/internal/work/mapjob"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
@@ -118,8 +118,8 @@ func (b *batcher) differentInputs(detail string, n uint64) error {
 
 // conflictWith returns the error of a map that cannot continue the job with its ID, for a reason.
 func conflictWith(j record.Job, format string, args ...any) error {
-	existing := wording.Existing("job", j.GetId(), j.GetState())
-	return fmt.Errorf("%w: %s, but %s: %s", conn.ErrConflict, existing, fmt.Sprintf(format, args...), wording.AnotherID)
+	existing := warning.ExistingID("job", j.GetId(), j.GetState())
+	return fmt.Errorf("%w: %s, but %s: %s", conn.ErrConflict, existing, fmt.Sprintf(format, args...), warning.AnotherID)
 }
 
 // findTask returns the job's task that begins with input first, or nil.
@@ -144,7 +144,7 @@ func (b *batcher) inputsToNextTask(ctx context.Context) (int, error) {
 	for _, r := range b.received {
 		switch {
 		case b.first < r.First:
-			return int(min(r.First-b.first, batches.Large)), nil
+			return int(min(r.First-b.first, mapjob.LargeBatch)), nil
 		case b.first < r.First+r.Count:
 			return 0, b.taskIsGone()
 		}
@@ -152,7 +152,7 @@ func (b *batcher) inputsToNextTask(ctx context.Context) (int, error) {
 	if b.foundAll() || b.received != nil {
 		return 0, nil
 	}
-	for n := 1; n <= batches.Large; n++ {
+	for n := 1; n <= mapjob.LargeBatch; n++ {
 		t, err := b.findTask(ctx, b.first+uint64(n))
 		if err != nil {
 			return 0, err

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/usercache"
+	"farm/internal/base/disk"
 )
 
 // Some tools need their output folder, and others create it and refuse an existing one. After the first job, ResultOptions.OutDir
@@ -21,7 +21,7 @@ import (
 // maxFolderMemos is the number of memos in the cache.
 const maxFolderMemos = 1024
 
-func folderMemos() usercache.Folder { return usercache.Folder{Name: "folders", Files: maxFolderMemos} }
+func folderMemos() disk.UserCache { return disk.UserCache{Name: "folders", Files: maxFolderMemos} }
 
 // ownFolders is the memo about one program and one ResultOptions.OutDir. Its errors do not matter.
 type ownFolders struct {

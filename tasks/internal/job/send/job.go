@@ -18,7 +18,7 @@ import (
 	"farm/internal/command/named"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
@@ -127,7 +127,7 @@ func (j *Job) open(ctx context.Context) (err error) {
 			return err
 		})
 	}
-	if j.plan.Program != nil && wording.IsUsedID(err) {
+	if j.plan.Program != nil && warning.IsUsedID(err) {
 		return fmt.Errorf("%w. %s", err, j.adviceForOtherProgram(ctx))
 	}
 	if err != nil {

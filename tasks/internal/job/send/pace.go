@@ -92,7 +92,7 @@ func (p *pacer) learnFromExisting(inputs int) {
 type growth struct {
 	mu          sync.Mutex
 	hasFiles    bool  // a task has kept created files
-	trials      bool  // the map can choose large batches, see package batches
+	trials      bool  // the map can choose large batches, see package mapjob
 	arrived     int   // number of tasks whose results have arrived
 	results     int64 // number of their results
 	resultBytes int64

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
-	"farm/internal/base/net/pace"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 )
@@ -42,7 +42,7 @@ func (p *pacer) countSlots(ctx context.Context) (workers int, err error) {
 func (p *pacer) followSlots(ctx context.Context) {
 	for workers := 0; ctx.Err() == nil; {
 		p.flow.widen(tasksPerSlot * int(p.slots.Load()))
-		p.farm.Conn.Pause(ctx, recountEvery*time.Duration(pace.Factor(workers)))
+		p.farm.Conn.Pause(ctx, recountEvery*time.Duration(leaderstream.Pace(workers)))
 		if ctx.Err() != nil {
 			return
 		}
@@ -62,7 +62,7 @@ func (p *pacer) largestBatch() int {
 		return int(min(max(taskTimeAim/d, 1), describe.MaxChunk))
 	}
 	if p.growth.trials {
-		return batches.Large
+		return mapjob.LargeBatch
 	}
 	return describe.MaxChunk
 }

@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/taskopts/batches"
+	"farm/internal/work/mapjob"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
@@ -51,7 +51,7 @@ func TestBatchesGrow(t *testing.T) {
 	if last := sizes[len(sizes)-1]; last != describe.MaxChunk {
 		t.Errorf("short inputs end with batches of %d", last)
 	}
-	if sizes := batchSizes(t, 900, time.Microsecond, 0, true); sizes[len(sizes)-1] != batches.Large {
+	if sizes := batchSizes(t, 900, time.Microsecond, 0, true); sizes[len(sizes)-1] != mapjob.LargeBatch {
 		t.Errorf("with trials, short inputs end with batches of %d", sizes[len(sizes)-1])
 	}
 	for i, n := range batchSizes(t, 600, taskTimeAim/10, 0, true) {

@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 
 	"farm/internal/api"
-	"farm/internal/base/text"
 	"farm/internal/command/argv"
 	"farm/internal/command/here"
 	"farm/internal/command/named"
 	"farm/internal/work/kinds"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/read"
 	"farm/tasks/internal/job/record"
@@ -87,7 +87,7 @@ func (j *Job) namedJob() named.Job {
 func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 	if b.finder != nil {
 		if err := b.addNamedFiles(ctx, msg); err != nil {
-			return fmt.Errorf("the files of %s: %w", text.Input(b.first), err)
+			return fmt.Errorf("the files of %s: %w", warning.InputName(b.first), err)
 		}
 	}
 	if b.plan.Supplied != nil && b.plan.Reuse {

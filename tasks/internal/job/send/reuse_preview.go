@@ -12,7 +12,6 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/command/here"
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )
@@ -143,6 +142,6 @@ func (j *Job) otherSettings(ctx context.Context, msg *api.Submit, task string) (
 
 // demands returns a text for what a task asks of its worker, as far as that can change its result.
 func demands(s *api.Submit) string {
-	labels, _ := label.SplitCapabilities(s.GetNeeds())
+	labels, _ := kinds.SplitCapabilities(s.GetNeeds())
 	return fmt.Sprint(max(s.GetCpus(), 1), s.GetResources(), labels, kinds.GrantsIn(s.GetNeeds()))
 }

@@ -13,7 +13,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
-	"farm/internal/base/sys/localdir"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/credential"
 	"farm/tasks"
 )
@@ -75,7 +75,7 @@ func (a *actions) login(ctx context.Context, addrs []string, token credential.To
 		return fmt.Errorf("store the token: %w", err)
 	}
 	a.io.Message("logged in at %s%s; the token is in %s", addrs[0], view.TokenSummary(s.Security.Token), folder)
-	if dir, found := localdir.Find(); found && os.Getenv(cmdline.AddrEnv) == "" {
+	if dir, found := datafolder.FindLocal(); found && os.Getenv(cmdline.AddrEnv) == "" {
 		a.io.Message("commands in this folder use the local farm in %s unless you set --addr or %s", dir, cmdline.AddrEnv)
 	}
 	if t, _ := credential.FromEnvironment(); t != nil {

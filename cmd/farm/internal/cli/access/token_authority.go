@@ -8,8 +8,8 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/base/net/hosts"
-	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
 	"farm/localfarm"
 	"farm/tasks"
@@ -30,7 +30,7 @@ func (a *actions) tokenAuthorityCommand() *cli.Command {
 func (a *actions) runTokenAuthority(ctx context.Context, addr string) error {
 	addrs, err := connect.SplitAddrs(addr)
 	if addr == "" {
-		dir, _ := localdir.Find()
+		dir, _ := datafolder.FindLocal()
 		var local *localfarm.Attachment
 		if local, err = localfarm.Attach(ctx, dir); err == nil {
 			defer local.Release()

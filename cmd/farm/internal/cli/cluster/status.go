@@ -16,10 +16,10 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/work/feature"
-	"farm/internal/work/label"
-	"farm/internal/work/trouble"
+	"farm/internal/work/kinds"
+	"farm/internal/work/problem"
 	"farm/tasks"
 )
 
@@ -50,7 +50,7 @@ func (a *actions) statusCommand() *cli.Command {
 			var pipelines [][]*tasks.Job
 			read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
 				s, err := conn.Status(ctx)
-				if err != nil || s.Level < feature.Floor { // such a farm answers no other call
+				if err != nil || s.Level < api.FloorLevel { // such a farm answers no other call
 					return s, err
 				}
 				if loops, err = conn.Loops(ctx); err == nil {
@@ -145,10 +145,10 @@ func (a *actions) showStatus(s *tasks.Status) {
 	}
 	if r := s.Retention; r.Shortened() {
 		fmt.Fprintf(a.io.Out, "limits shorten the retention of %s: succeeded tasks stay for %s, results of jobs for %s, failed tasks for %s\n",
-			trouble.Stay(r.Usual), trouble.Stay(r.Tasks), trouble.Stay(r.Jobs), trouble.Stay(r.Failed))
+			problem.Stay(r.Usual), problem.Stay(r.Tasks), problem.Stay(r.Jobs), problem.Stay(r.Failed))
 	}
-	if s.Level < feature.Floor {
-		fmt.Fprintf(a.io.Out, "this version of farm needs level %d for all other work: upgrade the nodes, or use the farm command of their release\n", feature.Floor)
+	if s.Level < api.FloorLevel {
+		fmt.Fprintf(a.io.Out, "this version of farm needs level %d for all other work: upgrade the nodes, or use the farm command of their release\n", api.FloorLevel)
 	}
 	if len(s.HeldBackBy) > 0 {
 		fmt.Fprintf(a.io.Out, "a higher level waits until %s\n", view.LevelWaits(s))
@@ -225,7 +225,7 @@ func (a *actions) nodeTable(s *tasks.Status) *console.Table {
 	nodes := a.io.Table("NODE", "ROLE", "VOTER", "API", "RAFT", "PID", "APPLIED", "HASH", "REACHABLE", "LABELS")
 	for _, n := range s.Nodes {
 		hash := n.Hash[:min(len(n.Hash), 12)]
-		nodes.Row(n.ID, n.Role, yesNo(n.Voter), n.API, n.Raft, n.PID, n.Applied, hash, yesNo(n.Reachable), strings.Join(label.Format(labels[n.ID]), ","))
+		nodes.Row(n.ID, n.Role, yesNo(n.Voter), n.API, n.Raft, n.PID, n.Applied, hash, yesNo(n.Reachable), strings.Join(kinds.FormatLabels(labels[n.ID]), ","))
 	}
 	return nodes
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/internal/work/trouble"
+	"farm/internal/work/problem"
 	"farm/tasks"
 )
 
@@ -20,7 +20,7 @@ func readPipelines(ctx context.Context, conn *connect.Connection, s *tasks.Statu
 	if s.Tasks.Queued+s.Tasks.Running > 0 {
 		err = p.addUnfinished(ctx)
 	}
-	hasFailures := slices.ContainsFunc(s.Problems, func(p tasks.Problem) bool { return p.Kind == string(trouble.Failed) })
+	hasFailures := slices.ContainsFunc(s.Problems, func(p tasks.Problem) bool { return p.Kind == string(problem.Failed) })
 	if err == nil && hasFailures {
 		err = p.addFailed(ctx)
 	}

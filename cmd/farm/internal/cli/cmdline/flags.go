@@ -15,7 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
 	"farm/internal/work/taskopts"
 )
@@ -48,7 +48,7 @@ func ListFlag(name, usage string, set func(all []string) error) cli.Flag {
 // LabelFlag returns --label, which takes KEY=VALUE and can be repeated.
 func LabelFlag(usage string, to *map[string]string) cli.Flag {
 	return ListFlag("label", usage, func(all []string) (err error) {
-		*to, err = label.Parse(all)
+		*to, err = kinds.ParseLabels(all)
 		return notValid(err)
 	})
 }

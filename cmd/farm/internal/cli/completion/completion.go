@@ -20,7 +20,6 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
 	"farm/tasks"
 )
 
@@ -342,7 +341,7 @@ func workerCompletions(ctx context.Context, conn *connect.Connection, kind strin
 	}
 	about := map[string]string{}
 	for _, w := range s.Workers {
-		names := label.Format(w.Labels)
+		names := kinds.FormatLabels(w.Labels)
 		switch kind {
 		case "handler":
 			names = w.Handlers

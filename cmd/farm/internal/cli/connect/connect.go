@@ -15,11 +15,11 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/base/net/hosts"
-	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
-	"farm/internal/work/engines"
 	"farm/internal/work/resources/offer"
+	"farm/internal/work/taskopts"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -120,7 +120,7 @@ func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, 
 		if !errors.Is(err, localfarm.ErrNotRunning) {
 			return conn, err
 		}
-		dir, found := localdir.Find()
+		dir, found := datafolder.FindLocal()
 		if !found && f.OnlyReads {
 			return nil, ErrNoFarm
 		}
@@ -136,7 +136,7 @@ func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, 
 func connectRunning(ctx context.Context, addr string) (*Connection, error) {
 	addr = credential.OrLogin(addr)
 	if addr == "" {
-		dir, _ := localdir.Find()
+		dir, _ := datafolder.FindLocal()
 		attached, err := localfarm.Attach(ctx, dir)
 		if err != nil {
 			return nil, err
@@ -218,7 +218,7 @@ func dialOr(ctx context.Context, addrs []string, release func()) (*Connection, e
 func DialWith(ctx context.Context, o tasks.Options, addrs []string) (*tasks.Client, error) {
 	first, cancel := hosts.WithTimeout(ctx, DialTimeout)
 	defer cancel()
-	client, err := o.Dial(engines.Following(first), addrs...)
+	client, err := o.Dial(taskopts.FollowingEngine(first), addrs...)
 	if err != nil && ctx.Err() != nil && !errors.Is(err, tasks.ErrTimeout) {
 		return nil, context.Cause(ctx)
 	}
@@ -254,7 +254,7 @@ func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
 		}
 		return credential.Find(addrs)
 	}
-	dir, _ := localdir.Find()
+	dir, _ := datafolder.FindLocal()
 	local, err := localfarm.Attach(ctx, dir)
 	if errors.Is(err, localfarm.ErrNotRunning) {
 		return credential.FromEnvironment()

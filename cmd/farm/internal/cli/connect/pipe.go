@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/base/sys/filelock"
-	"farm/internal/base/sys/localdir"
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/credential"
 	"farm/localfarm"
 )
@@ -42,12 +42,12 @@ func pipeOf(stream any) *os.File {
 // running until release is called.
 func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() error) (release func(), err error) {
 	if in := pipeOf(f.io.In); in != nil {
-		_ = filelock.Try(in, filelock.Exclusive) // without the lock, the farm only starts once more
+		_ = disk.TryLock(in, disk.ExclusiveLock) // without the lock, the farm only starts once more
 	}
 	if err := read(); err != nil || credential.OrLogin(addr) != "" {
 		return func() {}, err
 	}
-	dir, _ := localdir.Find()
+	dir, _ := datafolder.FindLocal()
 	attached, err := localfarm.Attach(ctx, dir)
 	if err != nil {
 		return func() {}, nil //nolint:nilerr // Connect starts the farm, or reports the error
@@ -59,7 +59,7 @@ func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() err
 // IsFollowed reports whether the next command of a pipe waits for the ID of this command's job.
 func (f *Connector) IsFollowed() bool {
 	out := pipeOf(f.io.OutFile())
-	return out != nil && filelock.IsHeld(out)
+	return out != nil && disk.IsLocked(out)
 }
 
 // IsUnread reports whether standard output is a pipe whose reader has ended.

@@ -19,7 +19,7 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/cron"
 	"farm/internal/namespace"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -292,7 +292,7 @@ func (a *actions) showTemplate(i *tasks.ScheduleInfo, line func(name, text strin
 	line("handler", t.Handler)
 	view.ScheduledProcess(i).Lines(line)
 	line("uses", strings.Join(t.Grants, ", "))
-	for _, arg := range label.Format(t.Args) {
+	for _, arg := range kinds.FormatLabels(t.Args) {
 		line("arg", arg)
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.Files)) {

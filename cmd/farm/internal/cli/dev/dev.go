@@ -17,8 +17,8 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/base/sys/atomicfile"
-	"farm/internal/work/bug"
+	"farm/internal/base/disk/atomicfile"
+	"farm/internal/work/problem"
 	"farm/internal/work/resources/offer"
 	"farm/internal/worker"
 	"farm/localfarm"
@@ -182,7 +182,7 @@ func (a *actions) restartNodes(ctx context.Context, c *localfarm.Cluster, exits 
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case e := <-exits:
-			if errors.Is(e.err, bug.ErrExit) { // each node would fail at the same log entry, at each start
+			if errors.Is(e.err, problem.ErrBugExit) { // each node would fail at the same log entry, at each start
 				return e.err
 			}
 			a.io.Message("%v", e.err)

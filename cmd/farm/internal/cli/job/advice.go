@@ -9,8 +9,8 @@ import (
 
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
-	"farm/internal/base/text"
 	"farm/internal/base/text/present"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -79,7 +79,7 @@ func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connectio
 	case o.getsProducts: // the function has not got the value of the input
 		a.io.Message("%s failed; job %s %s", describeFailed(input), job, state)
 	default:
-		a.io.Message("%s failed, with the value %s; job %s %s", text.Input(input.Position), shortenText(string(input.Input)), job, state)
+		a.io.Message("%s failed, with the value %s; job %s %s", warning.InputName(input.Position), shortenText(string(input.Input)), job, state)
 	}
 	if o.withInputs {
 		a.io.Message("with --max-failures -1 the job continues, and the output has the error beside each failed input")

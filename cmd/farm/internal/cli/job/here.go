@@ -18,7 +18,7 @@ import (
 	"farm/internal/command/argv"
 	"farm/internal/command/named"
 	"farm/internal/tables/tablefile"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -138,7 +138,7 @@ func (o *runOptions) unsentPath(failed tasks.InputResult) string {
 	}
 	suspects := slices.Concat(line[1:], splitWords(strings.Join(line[1:], " ")))
 	for complaint := range strings.Lines(failed.Error.Message) {
-		if wording.MissesFile(complaint) {
+		if warning.MissesFile(complaint) {
 			suspects = append(suspects, splitWords(complaint)...)
 		}
 	}

@@ -17,9 +17,9 @@ import (
 	"farm/cmd/farm/internal/remote"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/base/text"
 	"farm/internal/base/text/present"
 	"farm/internal/work/taskopts"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -243,7 +243,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("fold failed", j.FoldFailed-j.FoldCancelled)
 	line("last fold", j.LastFold)
 	if j.OutOfOrder {
-		line("fold order", text.FoldOutOfOrder(j.ID))
+		line("fold order", warning.FoldOutOfOrder(j.ID))
 	}
 	line("first error", failure)
 	line("created", view.Time(j.Created))
@@ -338,7 +338,7 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 // tellFoldOrder warns if the fold of a job has not kept the order of the inputs.
 func (a *actions) tellFoldOrder(j *tasks.Job) {
 	if j.OutOfOrder {
-		a.io.Message("warning: %s", text.WithRerunWarning(text.FoldOutOfOrder(j.ID)))
+		a.io.Message("warning: %s", warning.WithRerunWarning(warning.FoldOutOfOrder(j.ID)))
 	}
 }
 
@@ -367,7 +367,7 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	}
 	a.noteIncomplete(j)
 	if j.Disturbed != "" {
-		a.io.Message("%s", text.WithRerunWarning(j.Disturbed))
+		a.io.Message("%s", warning.WithRerunWarning(j.Disturbed))
 	}
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)

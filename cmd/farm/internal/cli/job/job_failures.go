@@ -14,7 +14,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/internal/base/text/present"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -72,7 +72,7 @@ func (a *actions) failureRow(f *tasks.InputError) failureRow {
 	case f.Joined:
 		input, position = "joined", math.MaxUint64 // after the inputs
 	}
-	cause, lastLine := wording.SplitStandardError(f.Err.Error())
+	cause, lastLine := warning.SplitStandardError(f.Err.Error())
 	if a.io.Width == 0 {
 		cause = shortenText(cause)
 	}

@@ -13,10 +13,10 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
-	"farm/internal/base/text"
 	"farm/internal/namespace"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -153,7 +153,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 			if errors.Is(input, tasks.ErrSkipped) {
 				end, all = "was skipped", strings.Replace(all, "failed", "failed or skipped", 1)
 			}
-			a.io.Message("the results end at %s, which %s; --max-failures -1 prints %s", text.Input(input.Position), end, all)
+			a.io.Message("the results end at %s, which %s; --max-failures -1 prints %s", warning.InputName(input.Position), end, all)
 			if o.outDir != "" {
 				work.TellSavedUntil(a.io, conn, o.outDir, id, input.Position)
 			}

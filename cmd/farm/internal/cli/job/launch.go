@@ -14,14 +14,14 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/internal/tables/records"
-	"farm/internal/work/finding"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
 // launch starts the job that o.Map describes. Unless o.detach is set, it also writes the results
 // and waits for the end. src is the cell of the job, or has only the name of its work. The caller has checked it.
 func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) error {
-	ctx = records.WithSignature(finding.AfterCheck(ctx), o.signature)
+	ctx = records.WithSignature(taskopts.AfterCheck(ctx), o.signature)
 	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, o, src) })
 }
 

@@ -16,8 +16,8 @@ import (
 	"farm/internal/base/text/jsonfit"
 	"farm/internal/namespace/jobcode"
 	"farm/internal/tables/records"
-	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -133,14 +133,14 @@ func (a *actions) checkFoldOfFolder(ctx context.Context, o *mapOptions, fold wor
 // lacks matters only if the command writes them.
 func (a *actions) applyFindings(o *mapOptions, findings []*api.Finding) error {
 	for _, f := range findings {
-		aboutJSON := f.Code == finding.HiddenResult || f.Code == finding.OmittedField
+		aboutJSON := f.Code == warning.HiddenResult || f.Code == warning.OmittedField
 		switch {
 		case f.RefusesNew, aboutJSON && o.out != "":
 			if err := a.refuseNew(o, f); err != nil {
 				return err
 			}
 		case aboutJSON:
-		case f.Code == finding.ConcreteError:
+		case f.Code == warning.ConcreteError:
 			a.io.Message("%s", f.Message)
 		default:
 			a.io.Message("warning: %s", f.Message)

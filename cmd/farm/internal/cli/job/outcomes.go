@@ -14,7 +14,7 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/base/text/present"
 	"farm/internal/tables/records"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -41,7 +41,7 @@ type display struct {
 func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most int) (failed int, err error) {
 	defer func() { err = cmp.Or(err, r.lines.flush()) }()
 	for o, err := range outcomes {
-		r.missedFile = r.missedFile || o.Error != nil && wording.MissesFile(o.Error.Message)
+		r.missedFile = r.missedFile || (o.Error != nil && warning.MissesFile(o.Error.Message))
 		if o.Error != nil && r.firstFailure == nil {
 			r.firstFailure = new(o)
 		}
@@ -137,7 +137,7 @@ func failureText(e *tasks.TaskError) string {
 	if e == nil {
 		return ""
 	}
-	return wording.Failure(e.Kind, e.Message)
+	return warning.FailureText(e.Kind, e.Message)
 }
 
 // maxReportedInputs is the largest number of failed inputs that the command reports one by one.

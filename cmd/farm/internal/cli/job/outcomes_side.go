@@ -10,8 +10,8 @@ import (
 
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/base/text"
 	"farm/internal/base/text/present"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -98,7 +98,7 @@ func nameOf(r tasks.InputResult) string {
 	if r.Joined {
 		return "task " + r.Task
 	}
-	return text.Input(r.Position)
+	return warning.InputName(r.Position)
 }
 
 // endError returns the error with which the command ends. err is that of the inputs, or nil.

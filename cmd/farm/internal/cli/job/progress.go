@@ -8,7 +8,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/tasks"
 )
 

@@ -14,9 +14,9 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/base/text"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -91,7 +91,7 @@ func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, er
 		}
 		line, err := o.template.Preview(input, number+1)
 		if err := cmp.Or(err, o.checkSpelling(input)); err != nil {
-			return templateError(fmt.Errorf("%s: %w", text.Input(uint64(number)), err))
+			return templateError(fmt.Errorf("%s: %w", warning.InputName(uint64(number)), err))
 		}
 		number++
 		if a.io.OutTerm {
@@ -110,7 +110,9 @@ func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage
 			work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
 		}
 	}
-	atInput := func(err error) error { return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err)) }
+	atInput := func(err error) error {
+		return templateError(fmt.Errorf("%s: %w", warning.InputName(uint64(position)), err))
+	}
 	if _, err := o.template.Expand(input, position+1); err != nil {
 		if position > 0 && !o.inputs.sweep.given() && !o.inputs.fromFarm {
 			err = fmt.Errorf("%w; --rows unfit=skip leaves out such records", err)

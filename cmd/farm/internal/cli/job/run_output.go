@@ -8,10 +8,10 @@ import (
 	"io"
 	"strings"
 
-	"farm/internal/base/text"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -38,7 +38,7 @@ func (a *actions) commandDisplay(tag bool) display {
 				a.io.Message("task %s failed: %s", e.Task, e.Err.Message)
 				return
 			}
-			a.io.Message("%s, %s, failed in task %s: %s", text.Input(e.Position), shortenText(string(e.Input)), e.Task, e.Err.Message)
+			a.io.Message("%s, %s, failed in task %s: %s", warning.InputName(e.Position), shortenText(string(e.Input)), e.Task, e.Err.Message)
 		},
 	}
 }

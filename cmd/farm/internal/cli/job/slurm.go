@@ -18,7 +18,6 @@ import (
 	"farm/cmd/farm/internal/remote"
 	"farm/cmd/farm/internal/remote/slurm"
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
 	"farm/tasks"
 )
 
@@ -93,7 +92,7 @@ func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection
 		a.io.Message("warning: %s", text)
 	}
 	a.warnOfSharedWorkers(ctx, conn, o)
-	cfg := a.fleetConfig(o, label.Format(o.Labels)...)
+	cfg := a.fleetConfig(o, kinds.FormatLabels(o.Labels)...)
 	cfg.Flags = append(cfg.Flags, "--idle-exit="+jobIdleExit)
 	cfg.Slurm = o.slurm.Config(o.Labels)
 	cfg.Slurm.Job, cfg.Slurm.Inputs = job, total
@@ -124,7 +123,7 @@ func (o *jobOptions) labelAllocations(ctx context.Context, conn *connect.Connect
 		return nil
 	}
 	mark := sha256.Sum256([]byte(cmp.Or(o.ID, rand.Text())))
-	o.Labels[remote.OptionsLabel] = label.ForJob(o.Labels[remote.OptionsLabel], hex.EncodeToString(mark[:8]))
+	o.Labels[remote.OptionsLabel] = kinds.AllocationOfJob(o.Labels[remote.OptionsLabel], hex.EncodeToString(mark[:8]))
 	if o.ownAllocation {
 		o.useOwnAllocations()
 	}
@@ -190,7 +189,7 @@ func (a *actions) watchSharedWorkers(ctx context.Context, conn *connect.Connecti
 
 // warnOfSharedWorkers warns once if workers that the command has not started can run the commands of its job.
 func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions) {
-	hash, hasMark := label.Shared(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
+	hash, hasMark := kinds.SharedAllocation(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
 	mayBeOwn := !hasMark && a.fleet != nil
 	if o.kind() != kinds.Command || o.toldOfSharing || mayBeOwn || o.ownAllocation {
 		return
@@ -214,7 +213,7 @@ func (a *actions) tellOfBatchEnvironment(ctx context.Context, conn *connect.Conn
 	}
 	if first.Labels[remote.OwnLabel] == remote.OwnValue {
 		a.io.Message(`job %s began with --own-allocation, so repeat its command with "--id %[1]s"`, id)
-	} else if _, hasMark := label.Shared(remote.OptionsLabel, first.Labels[remote.OptionsLabel]); hasMark {
+	} else if _, hasMark := kinds.SharedAllocation(remote.OptionsLabel, first.Labels[remote.OptionsLabel]); hasMark {
 		a.io.Message(`job %s began with --slurm, so repeat its command with "--id %[1]s"; "farm worker --slurm" would run its inputs without your environment`, id)
 	}
 }

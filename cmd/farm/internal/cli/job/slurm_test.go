@@ -9,7 +9,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/remote"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )
@@ -27,7 +27,7 @@ func TestSharedWorkerIsNamedWhileTheJobRuns(t *testing.T) {
 	farm, messages := taskstest.New(t), make(messageChannel, 8)
 	a := &actions{io: &console.Streams{Err: messages}}
 	o := &jobOptions{}
-	o.Command, o.Labels = []string{"true"}, map[string]string{remote.OptionsLabel: label.ForJob("a", "1")}
+	o.Command, o.Labels = []string{"true"}, map[string]string{remote.OptionsLabel: kinds.AllocationOfJob("a", "1")}
 	defer a.watchSharedWorkers(t.Context(), &connect.Connection{Client: farm.Client()}, o, 10*time.Millisecond)()
 
 	mux := tasks.NewMux()

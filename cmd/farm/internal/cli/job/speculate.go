@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
-	"farm/internal/work/straggler"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -29,7 +29,7 @@ func speculateValue(c *cli.Context) *bool {
 // tellOfIdleSpeculation tells the user if --speculate has no effect on a job.
 func (a *actions) tellOfIdleSpeculation(m *tasks.Map) {
 	if m.Speculate != nil && *m.Speculate && kinds.AsksToWrite(m.Grants) {
-		a.io.Message("%s", straggler.NoSecondAttempts)
+		a.io.Message("%s", warning.NoSecondAttempts)
 	}
 }
 
@@ -46,5 +46,5 @@ func extraWorkText(j *tasks.Job) string {
 		return ""
 	}
 	return fmt.Sprintf("%d second %s for slow inputs, of which %d finished first; the extra work took %s",
-		j.SecondAttempts, present.Noun(int(j.SecondAttempts), "attempt"), j.SecondAttemptsWon, straggler.Rough(j.ExtraTime))
+		j.SecondAttempts, present.Noun(int(j.SecondAttempts), "attempt"), j.SecondAttemptsWon, warning.RoughDuration(j.ExtraTime))
 }

@@ -13,9 +13,9 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/remote"
-	"farm/internal/base/sys/localdir"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/work/kinds"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/tasks"
 )
 
@@ -74,7 +74,7 @@ func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 			return false
 		}
 	}
-	_, hasLocalFarm := localdir.Find()
+	_, hasLocalFarm := datafolder.FindLocal()
 	seesFolder := !o.Here || (hasLocalFarm && o.addr == "")
 	likeHosts := o.kind() != kinds.Program || w.Arch == runtime.GOARCH
 	largeEnough := w.Offers.CPUs >= o.CPUs && w.Offers.Memory >= o.Memory

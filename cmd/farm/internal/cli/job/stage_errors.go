@@ -10,8 +10,8 @@ import (
 
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/base/text"
 	"farm/internal/base/text/present"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -21,7 +21,7 @@ func skippedError(ctx context.Context, conn *connect.Connection, stage string, p
 	job, cause, err := conn.JobHandle(stage).FirstCause(ctx, position)
 	switch {
 	case err != nil:
-		return fmt.Errorf("job %s has skipped %s, for which an earlier job had no result; %s", stage, text.Input(position), retry)
+		return fmt.Errorf("job %s has skipped %s, for which an earlier job had no result; %s", stage, warning.InputName(position), retry)
 	case cause == nil:
 		return fmt.Errorf(`job %s has not run, because job %s has not succeeded; "farm job show %[2]s" has the reason`, stage, job)
 	case errors.Is(cause, tasks.ErrCancelled):
@@ -46,9 +46,9 @@ func describeFailed(e *tasks.InputError) string {
 	case e.Joined:
 		return "task " + e.Task
 	case len(e.Input) == 0 || string(e.Input) == "null":
-		return text.Input(e.Position)
+		return warning.InputName(e.Position)
 	}
-	return fmt.Sprintf("%s, %s,", text.Input(e.Position), shortenText(string(e.Input)))
+	return fmt.Sprintf("%s, %s,", warning.InputName(e.Position), shortenText(string(e.Input)))
 }
 
 // withFirstCause returns the error of a job with failed inputs. If it has skipped one of them, that error names the first cause.

@@ -12,7 +12,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/internal/base/text/present"
-	"farm/internal/work/straggler"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -35,7 +35,7 @@ const summaryTimeout = 5 * time.Second
 func workerText(w tasks.JobWorker) string {
 	line := fmt.Sprintf("%s: %d %s done", w.ID, w.Done, present.Noun(int(w.Done), "input"))
 	if w.Done > 0 {
-		line += ", on average in " + straggler.Rough(w.Mean)
+		line += ", on average in " + warning.RoughDuration(w.Mean)
 	}
 	if w.Failures > 0 {
 		line += fmt.Sprintf(", %d failed %s", w.Failures, present.Noun(int(w.Failures), "attempt"))

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"farm/internal/base/sys/durable"
+	"farm/internal/base/disk"
 )
 
 const (
@@ -88,7 +88,7 @@ func (h *History) trim() {
 
 // rewrite replaces the file by the current lines.
 func (h *History) rewrite() error {
-	return durable.Replace(h.path, []byte(strings.Join(h.lines, "\n")+"\n"))
+	return disk.ReplaceFile(h.path, []byte(strings.Join(h.lines, "\n")+"\n"))
 }
 
 // Add adds a line, unless it is blank, too long, or equal to the previous line.

@@ -14,8 +14,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
-	"farm/internal/base/sys/budget"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/work/resources"
 	"farm/internal/work/resources/offer"
 )
@@ -104,7 +104,7 @@ type memoryLimits struct {
 // check refuses an allocation unless it fits into the heap twice, because unchecked small allocations accompany a large one.
 func (l memoryLimits) check(size int64) *headroom.Error {
 	const widePart = 64 // of the mapped memory; a wider block must reuse the place of garbage
-	l.heap += budget.Borrowed()
+	l.heap += memory.Borrowed()
 	isWide := l.mapped > 0 && size > l.mapped/widePart
 	if isWide || heapBytes("objects")+2*size > l.heap || !l.canPlace(size) {
 		runtime.GC()

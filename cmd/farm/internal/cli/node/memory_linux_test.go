@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/base/sys/budget"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/memory"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/work/resources/offer"
 )
 
@@ -64,8 +64,8 @@ func TestRefusalNamesSizeLimitAndSetting(t *testing.T) {
 	if err == nil || !strings.Contains(err.Reason, "for 1024 MiB of values") || !strings.Contains(err.Reason, "(--own-memory) leaves it 1024 MiB") {
 		t.Errorf("the refusal is %v", err)
 	}
-	budget.Borrow(8 << 30)
-	defer budget.Borrow(-8 << 30)
+	memory.Borrow(8 << 30)
+	defer memory.Borrow(-8 << 30)
 	if err := limits.check(1 << 30); err != nil {
 		t.Errorf("with borrowed memory: %v", err)
 	}

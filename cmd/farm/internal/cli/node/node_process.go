@@ -9,8 +9,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"farm/internal/base/sys/platform"
-	"farm/internal/base/sys/timerslack"
+	"farm/internal/base/process"
 	"farm/internal/credential"
 )
 
@@ -24,10 +23,10 @@ func prepareProcess(ctx context.Context) (refused []error) {
 		return nil
 	}
 	signal.Ignore(syscall.SIGHUP) // unlike a handler, this outlasts the new start
-	if err := timerslack.SetProcess(timerslack.NodeSlack); err != nil {
+	if err := process.SetTimerSlack(process.NodeTimerSlack); err != nil {
 		refused = append(refused, fmt.Errorf("timers stay precise, so the process uses more CPU time: %w", err))
 	}
-	if err := platform.PreventCoreDumps(); err != nil {
+	if err := process.PreventCoreDumps(); err != nil {
 		refused = append(refused, fmt.Errorf("a core dump can contain keys: %w", err))
 	}
 	return refused

@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
-	"farm/internal/base/sys/pipefile"
+	"farm/internal/base/disk"
 	"farm/internal/tables/scan"
 )
 
@@ -124,7 +124,7 @@ func fileSettings(flags []cli.Flag, path string) ([]nodeSetting, error) {
 }
 
 func readSettingsFile(path string) (table map[string]any, err error) {
-	b, err := pipefile.Read(path, maxSettingsBytes)
+	b, err := disk.ReadFileOrPipe(path, maxSettingsBytes)
 	if err != nil {
 		return nil, err
 	}

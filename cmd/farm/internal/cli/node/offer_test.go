@@ -16,7 +16,6 @@ import (
 
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/api"
-	"farm/internal/work/feature"
 	"farm/internal/work/resources"
 	"farm/internal/worker"
 )
@@ -75,7 +74,7 @@ type greeter struct {
 }
 
 func (greeter) Locate(context.Context, *api.LocateRequest) (*api.Location, error) {
-	return &api.Location{Leads: true, Cluster: "c", Level: feature.Newest}, nil
+	return &api.Location{Leads: true, Cluster: "c", Level: api.NewestLevel}, nil
 }
 
 func (g greeter) Attach(s api.Workers_AttachServer) error {

@@ -19,11 +19,11 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/agent/leaderstream/uplink"
-	"farm/internal/base/sys/gcpace"
-	"farm/internal/base/sys/openfiles"
+	"farm/internal/api"
+	"farm/internal/base/memory/gcpace"
+	"farm/internal/base/process/openfiles"
 	"farm/internal/credential"
-	"farm/internal/work/feature"
-	"farm/internal/work/label"
+	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/internal/work/resources/offer"
 	"farm/internal/worker"
@@ -184,13 +184,13 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 	out := &lineQueue{to: a.io.Out} // it can lead to the reader of the log
 	defer out.flush()
 	ready := sync.OnceFunc(func() { fmt.Fprintf(out, "ready name=%s %s\n", o.name, describeOffer(granted.Slots, o.offer)) })
-	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: feature.Newest, Log: o.log, Tunnel: o.dialer(),
+	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: api.NewestLevel, Log: o.log, Tunnel: o.dialer(),
 		OnWelcome: func(leader string) {
 			o.log.Info("this worker is connected", "worker", o.name, "leader", leader, "version", a.version)
 			service.send("STATUS=worker " + o.name)
 			ready()
 		}})
-	w, err := worker.New(worker.Setup{ID: o.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: label.Capabilities(o.labels),
+	w, err := worker.New(worker.Setup{ID: o.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: kinds.LabelCapabilities(o.labels),
 		Dial: link.Dial, Parts: link, Fatal: func(err error) bool { return uplink.Refusal(err) != nil },
 		CPUs: o.offer.CPUs, Memory: o.offer.Memory, LimitsMemory: o.limitsMemory, Resources: o.offer.Units, Allow: o.allow,
 		Limits: worker.Limits{DrainTimeout: o.drainTimeout, Patience: o.patience}, Logger: o.log})

@@ -9,7 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/internal/base/sys/localdir"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/credential"
 	"farm/localfarm"
 )
@@ -32,7 +32,7 @@ func (o *workerOptions) findFarm(c *cli.Context) (err error) {
 	if hasSettings {
 		return cmdline.UsageErrorf("worker: %s", advice)
 	}
-	dir, _ := localdir.Find()
+	dir, _ := datafolder.FindLocal()
 	local, err := localfarm.Attach(c.Context, dir)
 	if errors.Is(err, localfarm.ErrNotRunning) {
 		return cmdline.UsageErrorf(`worker: start "farm dev" in this folder, or %s`, advice)

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/internal/base/sys/localdir"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/credential"
 	"farm/localfarm"
 	"farm/tasks"
@@ -33,13 +33,13 @@ type link struct {
 // findLocal returns the folder of the local farm that the kernel uses, or "" for another farm. A notebook
 // that was moved stays with the farm that has its values.
 func (l *link) findLocal() (string, error) {
-	if l.addr == "" && l.home != "" && localdir.IsTrusted(l.home) {
+	if l.addr == "" && l.home != "" && datafolder.IsTrusted(l.home) {
 		return l.home, nil
 	}
 	if credential.OrLogin(l.addr) != "" {
 		return "", nil
 	}
-	dir, _ := localdir.Find()
+	dir, _ := datafolder.FindLocal()
 	return filepath.Abs(dir)
 }
 

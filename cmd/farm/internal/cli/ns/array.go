@@ -9,7 +9,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/internal/tables/npy"
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -23,7 +23,7 @@ func (a *actions) setArray(c *cli.Context, files *datafile.Reader, array *npy.Ar
 		if err != nil {
 			return err
 		}
-		sets := &rerun.Sets{ID: c.String("id"), Variable: key}
+		sets := &warning.NamedSets{ID: c.String("id"), Variable: key}
 		return a.endViewSets(sets, v.WithID(sets.ID).SetArray(sets.Gather(ctx), key, array.Value))
 	})
 }
@@ -44,6 +44,6 @@ func (a *actions) scatterArray(c *cli.Context, files *datafile.Reader, array *np
 }
 
 // endViewSets is endSets for the error of a view.
-func (a *actions) endViewSets(sets *rerun.Sets, err error) error {
+func (a *actions) endViewSets(sets *warning.NamedSets, err error) error {
 	return a.endSets(sets, cmdline.ReportViewError(a.io, withoutRefused(err, sets)))
 }

@@ -16,7 +16,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/namespace"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -168,7 +168,7 @@ func (a *actions) nsForkCommand() *cli.Command {
 // removeFirst adds the command that removes the existing namespace name to a conflict
 // error.
 func removeFirst(err error, name string) error {
-	if errors.Is(err, tasks.ErrConflict) && !wording.IsRunningLoop(err) { // a loop refuses the removal too
+	if errors.Is(err, tasks.ErrConflict) && !warning.IsRunningLoop(err) { // a loop refuses the removal too
 		return fmt.Errorf("%w (\"farm ns remove %s\" removes it)", err, name)
 	}
 	return err

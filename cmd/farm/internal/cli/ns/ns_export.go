@@ -13,7 +13,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/usage"
-	"farm/internal/base/sys/atomicfile"
+	"farm/internal/base/disk/atomicfile"
 	"farm/internal/namespace"
 	"farm/internal/tables/records"
 	"farm/tasks"

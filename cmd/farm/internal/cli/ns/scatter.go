@@ -12,7 +12,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/internal/tables/records"
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -64,7 +64,7 @@ func (a *actions) runScatter(ctx context.Context, c *cli.Context, conn *connect.
 	if err != nil {
 		return err
 	}
-	sets := &rerun.Sets{ID: c.String("id"), Variable: key}
+	sets := &warning.NamedSets{ID: c.String("id"), Variable: key}
 	if err := a.endViewSets(sets, scatter(sets.Gather(ctx), v.WithID(sets.ID))); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (a *actions) runScatter(ctx context.Context, c *cli.Context, conn *connect.
 
 // withoutRefused removes the refused sets from the error of a view, because endSets reports them
 // together. It returns nil if no other namespace has failed.
-func withoutRefused(err error, sets *rerun.Sets) error {
+func withoutRefused(err error, sets *warning.NamedSets) error {
 	all, isOfView := errors.AsType[*tasks.ViewError](err)
 	if !isOfView {
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -38,7 +38,7 @@ func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, 
 	}
 	err = conn.View(names...).Together(a.io.WithRemarks(ctx), func(ctx context.Context, n *tasks.Namespace) error {
 		own := remarks[n.Name()]
-		return do(remark.To(ctx, func(text string) { *own = append(*own, text) }), n)
+		return do(warning.To(ctx, func(text string) { *own = append(*own, text) }), n)
 	})
 	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
 		for _, f := range failed.Failed {
@@ -49,7 +49,7 @@ func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, 
 	}
 	return a.forEachName(ctx, names, func(ctx context.Context, ns string) error {
 		for _, text := range *remarks[ns] {
-			remark.Tell(ctx, text)
+			warning.Tell(ctx, text)
 		}
 		return errs[ns]
 	})
@@ -58,11 +58,11 @@ func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, 
 // forEachName calls do for several namespaces, and shows their remarks and errors in order.
 func (a *actions) forEachName(ctx context.Context, names []string, do func(ctx context.Context, ns string) error) error {
 	var shown sync.Map // the copies of a fork share the remarks about their original
-	var batch remark.Batch
+	var batch warning.Batch
 	defer batch.Flush(a.io.WithRemarks(ctx), names)
 	return cmdline.ForEach(batch.Gather(ctx), a.io, names, func(ctx context.Context, ns string) (func() error, error) {
 		var remarks []string
-		err := do(remark.To(ctx, func(text string) { remarks = append(remarks, text) }), ns)
+		err := do(warning.To(ctx, func(text string) { remarks = append(remarks, text) }), ns)
 		return func() error {
 			for _, text := range remarks {
 				if _, isRepeated := shown.LoadOrStore(text, true); !isRepeated {

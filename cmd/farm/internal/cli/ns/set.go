@@ -18,7 +18,7 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/internal/tables/records"
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -121,7 +121,7 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 
 // runSet sets a variable in all namespaces of a selection. isData permits keys that have no place in the variable.
 func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value, isData bool) error {
-	sets := &rerun.Sets{ID: id, Variable: key}
+	sets := &warning.NamedSets{ID: id, Variable: key}
 	set := tasks.JSONSetter(v.JSON, isData && !v.Strict)
 	err := a.changeTogether(sets.Gather(ctx), conn, selection, func(ctx context.Context, n *tasks.Namespace) error {
 		if err := set(ctx, n.WithID(id), key); !sets.Refuses(n.Name()) {
@@ -133,7 +133,7 @@ func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selectio
 }
 
 // endSets tells the user where a named set was skipped or refused. err has the other failures.
-func (a *actions) endSets(sets *rerun.Sets, err error) error {
+func (a *actions) endSets(sets *warning.NamedSets, err error) error {
 	if notice := sets.Notice(); notice != "" {
 		a.io.Message("%s", notice)
 	}

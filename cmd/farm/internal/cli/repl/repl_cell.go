@@ -11,7 +11,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/work/awaited"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -96,7 +96,7 @@ func (r *repl) submitCell(p *replContexts, src work.Source, id string) (*tasks.I
 	if err := src.CheckIn(p.work, r.conn, r.ns.Name()); err != nil {
 		return nil, err
 	}
-	if _, err := r.conn.Submit(awaited.Context(p.work), tasks.Task{ID: id, Namespace: r.ns.Name(), Source: src.Text, Engine: src.Engine, Timeout: r.timeout}); err != nil {
+	if _, err := r.conn.Submit(taskopts.Awaited(p.work), tasks.Task{ID: id, Namespace: r.ns.Name(), Source: src.Text, Engine: src.Engine, Timeout: r.timeout}); err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(p.work, func() { _, _ = r.conn.Cancel(p.wait, id) }) // Watch reports the outcome

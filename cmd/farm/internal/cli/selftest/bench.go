@@ -16,7 +16,7 @@ import (
 	"farm/cmd/farm/internal/bench"
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/memory/gcpace"
 )
 
 type actions struct {

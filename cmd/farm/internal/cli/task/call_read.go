@@ -16,7 +16,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/work/kinds"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -90,7 +90,7 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 // warnOfUnfinished warns, as "farm get" does, if a group is in the middle of a step or loop.
 func (a *actions) warnOfUnfinished(ctx context.Context, group *tasks.View) error {
 	if m, _ := group.Messages(ctx); len(m.Loops) > 0 { // each object is read at its own moment
-		a.io.Message("%s", remark.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""))
+		a.io.Message("%s", warning.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""))
 		return nil
 	}
 	warning, err := view.MessageWarning(ctx, group, "farm call")

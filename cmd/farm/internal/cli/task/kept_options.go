@@ -5,7 +5,7 @@ import (
 
 	"farm/cmd/farm/internal/view"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -16,7 +16,7 @@ const sameTime = time.Second
 func (a *actions) tellKeptOptions(existing *tasks.Info, t *tasks.Task) {
 	if kept := keptFlags(existing, t, time.Now()); len(kept) > 0 {
 		a.io.Message("%s, and keeps its earlier %s; a change needs a new --id, with which the work would run twice",
-			wording.Existing("task", t.ID, string(existing.State)), view.FlagList(kept))
+			warning.ExistingID("task", t.ID, string(existing.State)), view.FlagList(kept))
 	}
 }
 

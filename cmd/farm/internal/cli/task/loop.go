@@ -14,7 +14,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/work/awaited"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -84,7 +84,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	}
 	var news view.LoopNews
 	if s.conn.StartedFarm() {
-		ctx = awaited.UntilStored(ctx)
+		ctx = taskopts.UntilStored(ctx)
 		news.OwnStop = func(l *tasks.Loop) string { return lastStoreLine(ctx, l) }
 	}
 	folder := &loopFolder{io: s.io, conn: s.conn, dir: o.outDir, flat: !s.labelled}
@@ -141,7 +141,7 @@ func lastStoreLine(ctx context.Context, l *tasks.Loop) string {
 	switch {
 	case ctx.Err() == nil:
 		return ""
-	case awaited.AwaitsStore(ctx):
+	case taskopts.AwaitsStore(ctx):
 		const text = "waiting until loop %s has stored round %d or a later one, because the local farm ends with this command; " +
 			"a second Ctrl-C ends it at once, and drops the rounds after round %d"
 		return fmt.Sprintf(text, l.ID, l.RunningRound, l.Done)

@@ -14,7 +14,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/internal/command/argv"
 	"farm/internal/work/group"
-	"farm/internal/work/rerun"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -82,11 +82,11 @@ func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t ta
 	switch existing, _ := conn.Get(ctx, t.ID); {
 	case existing == nil:
 	case !existing.RanAt.IsZero():
-		a.io.Message("%s", rerun.SkippedTask(t.ID, existing.RanAt))
+		a.io.Message("%s", warning.SkippedTask(t.ID, existing.RanAt))
 	case earlier != nil && earlier.Order == existing.Order:
 		a.tellKeptOptions(earlier, &t)
 		if h.Existing == tasks.Succeeded {
-			a.io.Message("%s", rerun.SkippedTask(t.ID, existing.Finished))
+			a.io.Message("%s", warning.SkippedTask(t.ID, existing.Finished))
 		}
 	}
 	return h, nil

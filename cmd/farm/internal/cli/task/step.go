@@ -17,7 +17,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -157,7 +157,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 		defer bar.Pause()()
 		a.io.Message("%s", text)
 	}
-	report, err := group.Step(remark.To(ctx, tell), t, tasks.StepOptions{
+	report, err := group.Step(warning.To(ctx, tell), t, tasks.StepOptions{
 		Detach: o.detach,
 		Cancel: !o.detach,
 		Resume: resumed,

@@ -16,10 +16,9 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/work/awaited"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -192,7 +191,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	if t.Program != nil || t.Call != "" {
 		out = console.NewProgramOutput(a.io)
 	}
-	h, err := a.submitTask(awaited.Context(ctx), conn, t)
+	h, err := a.submitTask(taskopts.Awaited(ctx), conn, t)
 	duplicate := err == nil && h.Duplicate
 	if duplicate {
 		err = view.CheckKeyOwner(ctx, h, &t)
@@ -203,7 +202,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		if json {
 			info, err = work.Follow(ctx, a.io, conn, h.ID, false)
 		} else {
-			info, err = out.Follow(awaited.Context(ctx), conn.Client, h.ID)
+			info, err = out.Follow(taskopts.Awaited(ctx), conn.Client, h.ID)
 		}
 		stopExplaining()
 	}
@@ -217,7 +216,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 				awaitCancellation(ctx, conn, t.ID)
 			}
 		} else if h != nil && ctx.Err() != nil {
-			awaited.Leave(ctx, t.ID, t.Call, conn.Detach)
+			taskopts.LeaveTask(ctx, t.ID, t.Call, conn.Detach)
 			a.io.Message("could not cancel task %s, so it may still run", t.ID)
 		}
 		return err
@@ -225,7 +224,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	info.Duplicate = duplicate
 	if err := work.ShowOutcome(a.io, src, info, json, ""); err != nil {
 		isAnswer := info.Error != nil && info.Error.Kind == kinds.ReturnedError
-		if info.Error != nil && !isAnswer && wording.MissesFile(info.Error.Message+"\n"+info.Stderr) {
+		if info.Error != nil && !isAnswer && warning.MissesFile(info.Error.Message+"\n"+info.Stderr) {
 			work.TellOfPrivateFolder(a.io, kinds.Name(info.Kind))
 		}
 		work.SaveFailedFiles(ctx, a.io, conn, info, outDir)

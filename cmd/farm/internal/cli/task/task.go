@@ -18,9 +18,9 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/text/present"
-	"farm/internal/work/caution"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
+	"farm/internal/work/warning/caution"
 	"farm/tasks"
 )
 

@@ -14,8 +14,8 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/internal/base/text/present"
-	"farm/internal/work/caution"
 	"farm/internal/work/source"
+	"farm/internal/work/warning/caution"
 	"farm/tasks"
 )
 

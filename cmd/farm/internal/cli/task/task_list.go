@@ -10,7 +10,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/internal/base/text/present"
-	"farm/internal/work/caution"
+	"farm/internal/work/warning/caution"
 	"farm/tasks"
 )
 

@@ -9,8 +9,8 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
-	"farm/internal/work/awaited"
 	"farm/internal/work/resources"
+	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
 
@@ -105,7 +105,7 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 		if l.State == tasks.Failed {
 			line("advice", adviceForFailedLoop(l))
 		} else if l.Stopping && !l.Storing {
-			line("advice", awaited.CutAdvice(l.ID))
+			line("advice", taskopts.CutAdvice(l.ID))
 		}
 	})
 }
@@ -171,13 +171,13 @@ func (a *actions) adviseOnStop(l *tasks.Loop) {
 	}
 	a.io.Message("it has not stopped yet; to wait for that: farm task wait %s", l.ID)
 	if !l.Storing {
-		a.io.Message("%s", awaited.CutAdvice(l.ID))
+		a.io.Message("%s", taskopts.CutAdvice(l.ID))
 	}
 }
 
 // stopLoop waits for the stop, so that the next command finds the last round in the namespaces.
 func stopLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-	return conn.StopLoop(awaited.UntilStopped(ctx), l.ID)
+	return conn.StopLoop(taskopts.UntilStopped(ctx), l.ID)
 }
 
 func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {

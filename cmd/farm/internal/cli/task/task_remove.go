@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/internal/work/remark"
 	"farm/internal/work/source"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -73,7 +73,7 @@ func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection,
 // purgeWithoutKeep removes the selected tasks that have neither files nor a retention period of their own.
 func purgeWithoutKeep(ctx context.Context, conn *connect.Connection, f tasks.Filter, yield func(string, error) bool) {
 	removed := source.Counts{}
-	defer func() { remark.Tell(ctx, removed.Removal()) }()
+	defer func() { warning.Tell(ctx, removed.Removal()) }()
 	for cursor, more := "", true; more; more = cursor != "" {
 		page, err := conn.Search(ctx, f, cursor)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/work/kinds"
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -71,7 +71,7 @@ func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, pr
 	if isAnswer {
 		msg = err.Message
 	} else if !isAboutSource || msg == "" {
-		msg = wording.SinglePanic(wording.Failure(err.Kind, msg))
+		msg = warning.SinglePanic(warning.FailureText(err.Kind, msg))
 	}
 	var b strings.Builder
 	fmt.Fprintln(&b, msg)

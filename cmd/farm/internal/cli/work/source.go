@@ -23,8 +23,8 @@ import (
 	"farm/internal/namespace/jobcode"
 	"farm/internal/program/gobuild"
 	"farm/internal/tables/scan"
-	"farm/internal/work/finding"
 	"farm/internal/work/nsimport"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -131,11 +131,11 @@ func (s Source) Refusal(f *api.Finding) error {
 	switch {
 	case f == nil:
 		return nil
-	case finding.IsTaskError(f.Code):
+	case warning.IsTaskError(f.Code):
 		return &tasks.TaskError{Kind: f.Code, Message: f.Message}
-	case f.Code == finding.NoFunction:
+	case f.Code == warning.NoFunction:
 		return cmdline.UsageErrorf("%s declares no function %s that can be called", s.Name, f.Function)
-	case f.Code == finding.TakesContext:
+	case f.Code == warning.TakesContext:
 		return cmdline.UsageErrorf("%s takes a context.Context, which farm gives only to programs, and %s is a cell: "+
 			"remove the parameter, or name the folder of the package instead of the file (see docs/programs.md)", f.Function, s.Name)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/command/argv"
+	"farm/internal/command/here"
 	"farm/internal/command/shell"
-	"farm/internal/command/venv"
 )
 
 // WarnOfEnvironment tells the user if the PATH of this process finds an interpreter of the command in a virtual environment,
@@ -25,8 +25,8 @@ func WarnOfEnvironment(streams *console.Streams, command []string, isScript bool
 		if strings.Contains(name, "/") {
 			name = searchedInterpreter(name)
 		}
-		if path, err := exec.LookPath(name); err == nil && venv.Of(path) != "" {
-			streams.Message("warning: your %s belongs to the virtual environment %s, but a worker uses the one in its own PATH; --here uses yours", name, venv.Of(path))
+		if path, err := exec.LookPath(name); err == nil && here.VirtualEnvOf(path) != "" {
+			streams.Message("warning: your %s belongs to the virtual environment %s, but a worker uses the one in its own PATH; --here uses yours", name, here.VirtualEnvOf(path))
 			return
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
 	"farm/tasks"
 )
 
@@ -64,10 +63,10 @@ func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 		return len(workers) == 0
 	}
 	waits := fmt.Sprintf("so the %s waits until one connects", n.Of)
-	labels := label.Format(n.Labels)
+	labels := kinds.FormatLabels(n.Labels)
 	labelText := present.Noun(len(labels), "label") + " " + strings.Join(labels, ",")
 	hasLabels := func(w tasks.WorkerStatus) bool {
-		own := label.Format(w.Labels)
+		own := kinds.FormatLabels(w.Labels)
 		return !slices.ContainsFunc(labels, func(l string) bool { return !slices.Contains(own, l) })
 	}
 	if none(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(n.Kind)) }) {

@@ -23,8 +23,8 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/base/sys/atomicfile"
-	"farm/internal/base/sys/filelock"
+	"farm/internal/base/disk"
+	"farm/internal/base/disk/atomicfile"
 )
 
 const (
@@ -87,7 +87,7 @@ func (x *index) put(e *entry) {
 
 // change reads, changes and stores the index. Other kernels wait meanwhile.
 func (c *Catalog) change(do func(*index)) error {
-	lock, err := c.lock("index", filelock.Wait, filelock.Exclusive)
+	lock, err := c.lock("index", disk.WaitLock, disk.ExclusiveLock)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/base/sys/filelock"
+	"farm/internal/base/disk"
 )
 
 // Mark is a lock on a file. It ends with its process, so a killed kernel leaves none behind.
@@ -17,7 +17,7 @@ type Mark struct {
 
 // Release removes the mark.
 func (m *Mark) Release() {
-	_ = filelock.Release(m.file) // the file is empty
+	_ = disk.ReleaseLock(m.file) // the file is empty
 }
 
 func (c *Catalog) lockPath(subject string) string {
@@ -25,8 +25,8 @@ func (c *Catalog) lockPath(subject string) string {
 	return filepath.Join(c.dir, "locks", fmt.Sprintf("%x", hash[:12]))
 }
 
-// lock locks the file of a subject. take is filelock.Wait or filelock.Try.
-func (c *Catalog) lock(subject string, take func(*os.File, filelock.Mode) error, mode filelock.Mode) (*Mark, error) {
+// lock locks the file of a subject. take is disk.WaitLock or disk.TryLock.
+func (c *Catalog) lock(subject string, take func(*os.File, disk.LockMode) error, mode disk.LockMode) (*Mark, error) {
 	path := c.lockPath(subject)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
@@ -46,12 +46,12 @@ func (c *Catalog) isMarked(subject string) bool {
 	if _, err := os.Stat(c.lockPath(subject)); err != nil {
 		return false
 	}
-	turn, err := c.lock("probe", filelock.Wait, filelock.Exclusive) // two probes at once would take each other for marks
+	turn, err := c.lock("probe", disk.WaitLock, disk.ExclusiveLock) // two probes at once would take each other for marks
 	if err != nil {
 		return true
 	}
 	defer turn.Release()
-	probe, err := c.lock(subject, filelock.Try, filelock.Exclusive)
+	probe, err := c.lock(subject, disk.TryLock, disk.ExclusiveLock)
 	if err != nil {
 		return true
 	}
@@ -61,7 +61,7 @@ func (c *Catalog) isMarked(subject string) bool {
 
 // MarkUsed records that an open notebook uses a namespace.
 func (c *Catalog) MarkUsed(namespace string) (*Mark, error) {
-	return c.lock("namespace "+namespace, filelock.Wait, filelock.Shared)
+	return c.lock("namespace "+namespace, disk.WaitLock, disk.SharedLock)
 }
 
 // IsUsed reports whether an open notebook uses a namespace. In doubt it reports true.
@@ -69,7 +69,7 @@ func (c *Catalog) IsUsed(namespace string) bool { return c.isMarked("namespace "
 
 // markOpen records that a kernel runs for an entry.
 func (c *Catalog) markOpen(e *entry) (*Mark, error) {
-	return c.lock("notebook "+e.Name, filelock.Wait, filelock.Shared)
+	return c.lock("notebook "+e.Name, disk.WaitLock, disk.SharedLock)
 }
 
 func (c *Catalog) isOpen(e *entry) bool { return c.isMarked("notebook " + e.Name) }

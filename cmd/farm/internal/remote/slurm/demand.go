@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"farm/internal/work/kinds"
-	"farm/internal/work/label"
 	"farm/internal/work/resources"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/tasks"
 )
 
@@ -54,7 +53,7 @@ func (s *Shape) lacks(t *tasks.Info) string {
 		return "the handler " + t.Handler
 	}
 	for name, value := range t.Labels {
-		shared, isShared := label.Shared(name, value)
+		shared, isShared := kinds.SharedAllocation(name, value)
 		if own := s.Labels[name]; own != value && (!isShared || own != shared) {
 			return "the label " + name + "=" + value
 		}

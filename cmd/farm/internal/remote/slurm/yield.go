@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/work/wording"
+	"farm/internal/work/warning"
 	"farm/tasks"
 )
 
@@ -80,5 +80,5 @@ func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tas
 
 // isCircling reports whether the scheduler has counted several attempts of a task that were cut short without a checkpoint.
 func isCircling(t *tasks.Info) bool {
-	return t.Finished.IsZero() && wording.Circling(wording.LastCause(t.Causes))
+	return t.Finished.IsZero() && warning.IsCircling(warning.LastCause(t.Causes))
 }

@@ -3,10 +3,10 @@ package console
 import (
 	"context"
 
-	"farm/internal/work/remark"
+	"farm/internal/work/warning"
 )
 
 // WithRemarks returns a context whose requests write their remarks to standard error.
 func (s *Streams) WithRemarks(ctx context.Context) context.Context {
-	return remark.To(ctx, func(text string) { s.Message("%s", text) })
+	return warning.To(ctx, func(text string) { s.Message("%s", text) })
 }

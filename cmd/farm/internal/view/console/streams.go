@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/term"
 
-	"farm/internal/base/sys/atomicfile"
+	"farm/internal/base/disk/atomicfile"
 )
 
 // Streams has the inputs and outputs of a command, and the properties of their terminals.

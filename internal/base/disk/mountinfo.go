@@ -1,0 +1,35 @@
+package disk
+
+import (
+	"iter"
+	"strings"
+)
+
+// This file parses the text of /proc/self/mountinfo. It reads no file.
+
+// Mount is one line of the text.
+type Mount struct {
+	Device  string   // such as "0:52"
+	Root    string   // the folder of the file system that is mounted
+	Point   string   // the place at which the process sees that folder
+	Type    string   // such as "nfs4"
+	Options []string // of the file system
+}
+
+// ParseMounts returns the mounts in a text, and skips malformed lines.
+func ParseMounts(text string) iter.Seq[Mount] {
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+	return func(yield func(Mount) bool) {
+		for line := range strings.Lines(text) {
+			before, after, _ := strings.Cut(line, " - ")
+			mount, system := strings.Fields(before), strings.Fields(after)
+			if len(mount) < 5 || len(system) < 2 { // the source between the type and the options can be empty
+				continue
+			}
+			options := strings.Split(system[len(system)-1], ",")
+			if !yield(Mount{Device: mount[2], Root: unescape(mount[3]), Point: unescape(mount[4]), Type: system[0], Options: options}) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package memory
+
+import (
+	"runtime/debug"
+	"sync"
+)
+
+// leastMemory keeps budgets usable under a tiny GOMEMLIMIT.
+const leastMemory = 64 << 20
+
+// loan is the part of the memory limit of the Go runtime that Borrow has added.
+var loan struct {
+	sync.Mutex
+	bytes int64
+}
+
+// PartOfLimit returns the memory limit of the Go runtime in bytes, divided by parts. The result is huge if the process has no limit.
+// Borrowed memory does not count.
+func PartOfLimit(parts int64) int64 {
+	loan.Lock()
+	defer loan.Unlock()
+	return max(debug.SetMemoryLimit(-1)-loan.bytes, leastMemory) / parts
+}
+
+// Borrow raises the memory limit of the Go runtime, which must have one. A negative number returns memory.
+func Borrow(bytes int64) {
+	loan.Lock()
+	defer loan.Unlock()
+	loan.bytes += bytes
+	debug.SetMemoryLimit(debug.SetMemoryLimit(-1) + bytes)
+}
+
+// Borrowed returns the bytes that the process has borrowed and not returned.
+func Borrowed() int64 {
+	loan.Lock()
+	defer loan.Unlock()
+	return loan.bytes
+}

@@ -1,0 +1,59 @@
+package frame
+
+import (
+	"iter"
+	"reflect"
+
+	"farm/internal/base/wire"
+)
+
+// This file lists the parts of a call's arguments that also travel in farm's own encoding, because JSON lacks
+// something of them. The receiver first decodes the JSON, and then replaces each part that has the type of its unit.
+
+// AppendExact adds a unit of package value to a list. path has the index of a parameter, and then those of elements.
+func AppendExact(list []byte, path []int, unit []byte) []byte {
+	list = wire.AppendUint(list, uint64(len(path)))
+	for _, index := range path {
+		list = wire.AppendUint(list, uint64(index))
+	}
+	return wire.AppendBytes(list, unit)
+}
+
+// ExactTarget is the place of a unit among the arguments.
+type ExactTarget struct {
+	Unit      []byte
+	Value     reflect.Value
+	Parameter int
+	Depth     int // number of lists between the parameter and Value
+}
+
+// ExactTargets returns the places of a list's units. It omits those that the parameters do not have.
+func ExactTargets(list []byte, parameters []reflect.Value) iter.Seq[ExactTarget] {
+	return func(yield func(ExactTarget) bool) {
+		for r := wire.NewReader(list); len(r.Rest()) > 0 && r.Err() == nil; {
+			t := ExactTarget{Depth: r.Count() - 1}
+			if i := r.Uint(); i < uint64(len(parameters)) {
+				t.Parameter, t.Value = int(i), parameters[i]
+			}
+			for range t.Depth {
+				t.Value = element(t.Value, r.Uint())
+			}
+			t.Unit = r.Bytes()
+			if t.Value.CanSet() && !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+// element returns an element of a list, or the zero Value.
+func element(list reflect.Value, index uint64) reflect.Value {
+	for list.Kind() == reflect.Interface || list.Kind() == reflect.Pointer {
+		list = list.Elem()
+	}
+	isList := list.Kind() == reflect.Slice || list.Kind() == reflect.Array
+	if !isList || index >= uint64(list.Len()) {
+		return reflect.Value{}
+	}
+	return list.Index(int(index))
+}

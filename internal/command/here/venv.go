@@ -1,0 +1,25 @@
+package here
+
+import (
+	"os"
+	"path"
+	"strings"
+)
+
+// This file recognizes the virtual environments of Python and conda on this machine.
+
+// VirtualEnvOf returns the folder of the environment whose interpreter or activation a program is, or "". Such a file would
+// silently use other packages on a worker without that folder.
+func VirtualEnvOf(program string) string {
+	base := path.Base(program)
+	if !strings.HasPrefix(base, "python") && !strings.HasPrefix(base, "pypy") && base != "activate" && base != "R" && base != "Rscript" {
+		return ""
+	}
+	folder := path.Join(path.Dir(program), "..")
+	for _, sign := range []string{"pyvenv.cfg", "conda-meta"} {
+		if _, err := os.Stat(path.Join(folder, sign)); err == nil {
+			return folder
+		}
+	}
+	return ""
+}

@@ -1,0 +1,78 @@
+package value
+
+import (
+	"bytes"
+	"encoding/binary"
+	"reflect"
+	"unsafe"
+)
+
+// This file saves the encoding of large slices of numbers that a task sends again and again.
+//
+// The encoding of a slice of bytes or floats is a header and then its memory. The header depends only on the type
+// and the length. So a comparison with the last encoding decides exactly whether a slice is part of a
+// broadcast, and otherwise one copy makes the new encoding.
+
+// minBytes is the size from which a slice is worth this package.
+const minBytes = 1 << 10
+
+var isLittleEndian = binary.NativeEndian.Uint16([]byte{1, 0}) == 1
+
+// NumbersMemory returns the memory of a large slice whose encoding ends with that memory. It returns nil for any other value.
+func NumbersMemory(v any) (memory []byte) {
+	switch list := v.(type) {
+	case []byte:
+		memory = list
+	case []float32:
+		memory = memoryOf(list)
+	case []float64:
+		memory = memoryOf(list)
+	case []complex64:
+		memory = memoryOf(list)
+	case []complex128:
+		memory = memoryOf(list)
+	}
+	if len(memory) < minBytes || !isLittleEndian {
+		return nil
+	}
+	return memory
+}
+
+func memoryOf[T any](list []T) []byte {
+	var element T
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(list))), len(list)*int(unsafe.Sizeof(element)))
+}
+
+// NumbersEncoding is an encoded value. The zero NumbersEncoding has none.
+type NumbersEncoding struct {
+	Bytes []byte
+	typ   reflect.Type // nil unless the value has NumbersMemory
+	size  int          // of that memory
+}
+
+// NumbersEncodingOf combines a value with its encoding.
+func NumbersEncodingOf(v any, encoded []byte) NumbersEncoding {
+	if memory := NumbersMemory(v); memory != nil {
+		return NumbersEncoding{Bytes: encoded, typ: reflect.TypeOf(v), size: len(memory)}
+	}
+	return NumbersEncoding{Bytes: encoded}
+}
+
+// isLike reports whether a value has NumbersMemory and the header of e.
+func (e NumbersEncoding) isLike(v any) bool {
+	return e.typ != nil && reflect.TypeOf(v) == e.typ && len(NumbersMemory(v)) == e.size
+}
+
+// Is reports whether e is certainly the encoding of a value.
+func (e NumbersEncoding) Is(v any) bool {
+	return e.isLike(v) && bytes.HasSuffix(e.Bytes, NumbersMemory(v))
+}
+
+// Overwrite turns e into the encoding of a value, and reports whether that was possible.
+func (e NumbersEncoding) Overwrite(v any) bool {
+	if !e.isLike(v) {
+		return false
+	}
+	copy(e.Bytes[len(e.Bytes)-e.size:], NumbersMemory(v))
+	return true
+}

@@ -1,0 +1,61 @@
+package value
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+)
+
+// This file encodes the values that handlers and cells save as checkpoints.
+//
+// It uses the encoding of namespaces instead of JSON, because an attempt must continue with exactly the
+// value that was saved: with private fields, NaN, large integers in interfaces and shared pointers. It
+// refuses a value that it could not restore, and a variable of another type.
+
+// MaxCheckpointBytes is the greatest size of an encoded checkpoint. It equals scheduler.MaxCheckpointBytes.
+const MaxCheckpointBytes = 1 << 20
+
+// ErrCheckpointTooLarge is the error for a value above MaxCheckpointBytes.
+var ErrCheckpointTooLarge = fmt.Errorf("the checkpoint has more than %d bytes, which is the limit: save less", MaxCheckpointBytes)
+
+// EncodeCheckpoint encodes v, or the variable to which it points.
+func EncodeCheckpoint(v any) ([]byte, error) {
+	at := reflect.ValueOf(v)
+	if at.Kind() != reflect.Pointer && v != nil {
+		at = reflect.New(at.Type())
+		at.Elem().Set(reflect.ValueOf(v))
+	}
+	if v == nil || at.IsNil() {
+		return nil, errors.New("the checkpoint is nil")
+	}
+	units, err := Encode(root(at), CodecLimits{MaxBytes: MaxCheckpointBytes})
+	if e, ok := errors.AsType[*LimitError](err); ok && e.Limit == MaxCheckpointBytes {
+		return nil, ErrCheckpointTooLarge
+	}
+	if err != nil {
+		return nil, err
+	}
+	return units[0].Data, nil
+}
+
+// CheckCheckpointTarget returns an error unless v is a pointer that DecodeCheckpoint can use.
+func CheckCheckpointTarget(v any) error {
+	if at := reflect.ValueOf(v); at.Kind() != reflect.Pointer || at.IsNil() {
+		return fmt.Errorf("a checkpoint is loaded through a pointer to a variable, but the argument is a %T or nil", v)
+	}
+	return nil
+}
+
+// DecodeCheckpoint replaces the variable to which v points. After an error the variable is unchanged. v must have
+// passed CheckCheckpointTarget.
+func DecodeCheckpoint(data []byte, v any) error {
+	at := reflect.ValueOf(v)
+	if err := Decode(data, root(at), CodecLimits{MaxBytes: MaxCheckpointBytes}); err != nil {
+		return fmt.Errorf("the checkpoint does not fit a variable of type %s: %w", at.Type().Elem(), err)
+	}
+	return nil
+}
+
+func root(pointer reflect.Value) []Root {
+	return []Root{{Name: "checkpoint", Value: pointer.Elem()}}
+}

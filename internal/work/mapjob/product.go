@@ -1,0 +1,99 @@
+package mapjob
+
+import (
+	"fmt"
+
+	"farm/internal/api"
+)
+
+// This file describes what a stage of a pipeline gets from an earlier job. A product is the result of one
+// input, with the files that it has created. The leader and the workers share these rules.
+
+// Kinds of the errors of inputs that have not run, as in api.TaskError.Kind.
+const (
+	Skipped  = "skipped"    // the earlier job has no result for the input
+	Unusable = "dependency" // it has had one, but the stage cannot get it
+	TooLarge = "limit"
+)
+
+// Limits of the products that a function gets, in bytes. A command has none, because it reads them from its disk.
+const (
+	// MaxArgumentBytes applies to each list of results, and to the other arguments of a call together.
+	// It equals the limit of a task's results.
+	MaxArgumentBytes = 240 << 20
+	// MaxBatchBytes is the size after which a batch takes no further input.
+	MaxBatchBytes = 16 << 20
+)
+
+// MaxPageRequests is the number of pages that a worker awaits at most. It bounds the replies in the leader's memory.
+const MaxPageRequests = 8
+
+// InputError is the reason why an input fails without running. Another attempt would not help.
+type InputError struct{ *api.TaskError }
+
+// Error implements error.
+func (e InputError) Error() string { return e.Message }
+
+// InputErrorf returns an InputError of a kind.
+func InputErrorf(kind, format string, args ...any) InputError {
+	return InputError{&api.TaskError{Kind: kind, Message: fmt.Sprintf(format, args...)}}
+}
+
+// Files are the files that one input of an earlier job has created.
+type Files struct {
+	Job      string
+	Position uint64
+	Bundle   *api.Manifest
+}
+
+// Result is the result of one input.
+type Result struct {
+	JSON    []byte
+	Exact   []byte // the value in farm's own encoding, if the job has it and JSON lacks something
+	Missing string // the reason why there is no JSON
+}
+
+// ResultAt returns the result of the input with an index in a task. That input must have succeeded.
+func ResultAt(o *api.Outcome, index int) Result {
+	r := Result{JSON: at(o.GetResults(), index), Exact: at(o.GetEncoded(), index)}
+	if len(r.Exact) == 0 {
+		r.Exact = at(o.GetExact(), index)
+	}
+	if len(o.GetResults()) == 0 { // a command or a handler has one input
+		r.JSON, r.Missing = o.GetValue(), o.GetValueMissing()
+	}
+	for _, m := range o.GetMissing() {
+		if int(m.GetIndex()) == index {
+			r.Missing = m.GetError().GetMessage()
+		}
+	}
+	switch {
+	case r.Missing != "":
+		return Result{Missing: r.Missing}
+	case len(r.JSON) > 0:
+	case len(o.GetResults()) == 0 && index == 0: // a handler can return nothing
+		r.JSON = []byte("null")
+	default:
+		return Result{Missing: "its task has no result for it"}
+	}
+	return r
+}
+
+func at(list [][]byte, index int) []byte {
+	if index < len(list) {
+		return list[index]
+	}
+	return nil
+}
+
+// AddTo appends the result to those of an outcome, from which ResultAt returns it again.
+func (r Result) AddTo(o *api.Outcome) {
+	index := len(o.Results)
+	o.Results = append(o.Results, r.JSON)
+	if len(r.Exact) > 0 {
+		o.Exact = append(append(o.Exact, make([][]byte, index-len(o.Exact))...), r.Exact)
+	}
+	if r.Missing != "" {
+		o.Missing = append(o.Missing, &api.InputError{Index: uint32(index), Error: &api.TaskError{Message: r.Missing}})
+	}
+}

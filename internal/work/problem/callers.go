@@ -1,0 +1,37 @@
+package problem
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Caller is a token with the role call. A service holds it, so no person sees its expiry coming.
+type Caller struct {
+	Token    string
+	Expires  int64
+	Lifetime time.Duration
+}
+
+// callers adds one problem for all tokens of callers that expire soon, because there can be thousands.
+func (f *finder) callers() {
+	var ending []Caller
+	for _, c := range f.Callers {
+		isShortLived := c.Lifetime <= ExpiryWarning // it would be a problem from its creation on
+		if !isShortLived && c.Expires > f.Now && f.soon(c.Expires) {
+			ending = append(ending, c)
+		}
+	}
+	if len(ending) == 0 {
+		return
+	}
+	first := slices.MinFunc(ending, func(a, b Caller) int { return cmp.Compare(a.Expires, b.Expires) })
+	others := ""
+	if len(ending) > 1 {
+		others = fmt.Sprintf(", as the first of %d such tokens", len(ending))
+	}
+	// After a mere removal, the successor could not repeat the IDs of earlier calls.
+	r := remedy{"When its clients have a new token", "farm token hand-over --to TOKEN " + first.Token}
+	f.add(Token, first.Token, r, "the calls with token %s stop when it expires at %s%s", first.Token, date(first.Expires), others)
+}

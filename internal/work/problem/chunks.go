@@ -1,0 +1,66 @@
+package problem
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/api"
+)
+
+// maxLackTime is the time for which a node can lack a chunk before that is a problem.
+const maxLackTime = 10 * time.Second
+
+// chunks adds the chunks that have too few copies: one problem if all nodes that answer lack the same ones, and otherwise one
+// for each node.
+func (f *finder) chunks() {
+	if lost := LostChunks(f.Status); lost > 0 {
+		r := see("farm restore --help")
+		if !allAnswer(f.Status) {
+			r = remedy{"Start the silent nodes", "farm node list"}
+		}
+		owners := ""
+		if len(f.LostUsers) > 0 {
+			owners = ", and they belong to " + strings.Join(f.LostUsers, ", ")
+		}
+		f.add(Node, "chunks", r, "chunks are lost: no node that answers has an intact copy of %d of them%s", lost, owners)
+		return
+	}
+	for _, n := range f.Status.GetNodes() {
+		if overdue(n) {
+			r := remedy{"Check its disk unless the number falls", "farm status"}
+			f.add(Node, "chunks of "+n.Id, r, "chunks of files or large values have too few copies: node %s lacks %d of them", n.Id, n.Copies.Lacking)
+		}
+	}
+}
+
+// LostChunks returns the number of lacking chunks if all nodes that answer lack the same ones, and otherwise 0. If all nodes answer,
+// no copy can be on its way, so the chunks count at once.
+func LostChunks(s *api.Status) uint64 {
+	i := slices.IndexFunc(s.GetNodes(), func(n *api.NodeInfo) bool { return overdue(n) || allAnswer(s) })
+	if i < 0 {
+		return 0
+	}
+	report := s.Nodes[i].Copies
+	for _, n := range s.Nodes {
+		if n.Reachable && !bytes.Equal(n.Copies.GetDigest(), report.GetDigest()) {
+			return 0
+		}
+	}
+	return report.GetLacking()
+}
+
+// SurelyLostChunks is LostChunks, but returns 0 while a node that does not answer may have the chunks.
+func SurelyLostChunks(s *api.Status) uint64 {
+	if !allAnswer(s) {
+		return 0
+	}
+	return LostChunks(s)
+}
+
+func overdue(n *api.NodeInfo) bool { return time.Duration(n.Copies.GetLackingFor()) > maxLackTime }
+
+func allAnswer(s *api.Status) bool {
+	return !slices.ContainsFunc(s.GetNodes(), func(n *api.NodeInfo) bool { return !n.Reachable })
+}

@@ -1,0 +1,285 @@
+package problem
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"farm/internal/api"
+)
+
+// Kind is a class of problems. It is the label of a metric, so the set is small and fixed.
+type Kind string
+
+// The kinds of problems.
+const (
+	Node     Kind = "node"     // a node is silent, cut off or behind, lacks chunks, or has a wrong clock
+	Silent   Kind = "silent"   // the farm waits for long attempts of a silent worker
+	Aside    Kind = "aside"    // a worker is set aside, because tasks that fail there succeed elsewhere
+	Disk     Kind = "disk"     // a disk is full or nearly full
+	Limit    Kind = "limit"    // a limit is near
+	Stuck    Kind = "stuck"    // tasks cannot start
+	Paused   Kind = "paused"   // tasks are in a paused queue
+	Waiting  Kind = "waiting"  // old tasks still wait for a condition
+	Schedule Kind = "schedule" // a schedule cannot submit its task
+	Token    Kind = "token"    // the token of a schedule, worker or caller expires soon
+	Job      Kind = "job"      // a job gets no further input, or its retry was interrupted
+	Loop     Kind = "loop"     // a loop has failed, or cannot submit its parts
+	Round    Kind = "round"    // the round of a loop waits for other work
+	Slow     Kind = "slow"     // a job runs only attempts that take far longer than its others have
+	Slots    Kind = "slots"    // calls of deployments wait for slots while the processors idle
+	Reads    Kind = "reads"    // reads of a deployment keep timing out, or have no worker
+	Retrying Kind = "retrying" // attempts fail, and their tasks have retries left
+	Failed   Kind = "failed"   // tasks have failed for good
+	Lost     Kind = "lost"     // a limit has removed failed tasks before the end of their retention period
+)
+
+// Kinds lists all kinds.
+var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Loop, Round, Slow, Slots, Reads, Retrying, Failed, Lost}
+
+// The points at which a state becomes a problem.
+const (
+	MaxLag        = 1000                // log entries that a node lacks
+	NearPercent   = 80                  // usage of a limit
+	ExpiryWarning = 14 * 24 * time.Hour // until a token expires
+	MaxJobIdle    = time.Minute         // of a job that has finished all inputs that it has received
+	MaxStall      = 10 * time.Minute    // age of a straggler whose job runs nothing else
+	MaxOverdue    = 2 * time.Minute     // since the time of a schedule
+	MaxWait       = 24 * time.Hour      // age of a task that waits for a condition
+)
+
+// Facts describe a farm as one token sees it. All except Status can be missing.
+type Facts struct {
+	Now       int64 // calendar time, like all other times here
+	Status    *api.Status
+	Paused    bool // the farm was restored with a pause, which has not ended
+	Overview  *api.Overview
+	Limits    []*api.LimitUsage // of the state
+	Backlog   string            // describes the largest part of the account of memory
+	Schedules []*api.Schedule
+	Loops     []*api.Step
+	// RoundWaits says by the ID of a loop for which other work its round waits.
+	RoundWaits map[string]string
+	// LargestLoops has the loops with the most files first, also finished ones. It is empty unless LacksSpace.
+	LargestLoops []*api.Step
+	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It lacks
+	// revoked tokens.
+	Expiry   map[string]int64
+	Callers  []Caller
+	IdleJobs []IdleJob
+	// ExpiredFailures has the failed tasks that their own retention period has removed early, by queue.
+	ExpiredFailures map[string]ExpiredFailures
+	// SlotOccupants has a list for the ID of each worker.
+	SlotOccupants map[string][]SlotOccupant
+	// Shortages has a list for the ID of each worker.
+	Shortages map[string][]*api.SlotShortage
+	// Reads has the methods without a worker first.
+	Reads []FailingReads
+	// LostUsers names what has lost chunks, as in "job render".
+	LostUsers []string
+}
+
+// IdleJob is a job that lacks the end of its input, and has no unfinished task. It can also be one
+// whose retry was interrupted.
+type IdleJob struct {
+	ID       string
+	Inputs   uint64
+	Retrying bool // the job has all its inputs
+	For      time.Duration
+}
+
+// Find returns the problems of a farm: first those of its nodes, then stopped work, then failures.
+func Find(facts Facts) []*api.Problem {
+	f := finder{Facts: facts}
+	f.nodes()
+	f.chunks()
+	f.limits("", f.Limits)
+	f.filesOfLoops()
+	if f.Paused {
+		f.pause()
+		return f.found
+	}
+	f.waitingTasks()
+	f.schedules()
+	f.workers()
+	f.callers()
+	f.silentWorkers()
+	f.asideWorkers()
+	f.jobs()
+	f.stalledJobs()
+	f.loops()
+	f.heldSlots()
+	f.reads()
+	f.failures()
+	f.lostFailures()
+	f.expiredFailures()
+	return f.found
+}
+
+// pause takes the place of all problems of work, whose remedies need a farm that runs.
+func (f *finder) pause() {
+	unpause := remedy{"To end the pause", "farm restore --unpause"}
+	f.add(Stuck, "farm", unpause, "the farm is paused after a restore: it starts no tasks, and takes no new work")
+	f.workers()
+	f.callers()
+}
+
+type finder struct {
+	Facts
+	found []*api.Problem
+}
+
+// Near reports whether the usage of a limit is a problem.
+func Near(used, limit uint64) bool { return used*100 > limit*NearPercent }
+
+// lowFactor times the space that a node needs is the free space below which its disk is low.
+const lowFactor = 2
+
+func hasLowDisk(n *api.NodeInfo) bool { return n.Room < lowFactor*n.LeastRoom }
+
+func (f *finder) nodes() {
+	freeDiskSpace := remedy{"Enlarge the disk, or see what jobs store", "farm job list"}
+	if full := f.Status.GetFull(); full != "" {
+		f.add(Disk, "farm", freeDiskSpace, "no new work until there is room on the disks: %s", full)
+	}
+	var newest uint64
+	majority := 0 // voters that answer, less those that do not
+	for _, n := range f.Status.GetNodes() {
+		newest = max(newest, n.Applied)
+		if n.Voter && n.Reachable {
+			majority++
+		} else if n.Voter {
+			majority--
+		}
+	}
+	for _, n := range f.Status.GetNodes() {
+		if !n.Reachable {
+			r := remedy{"Start it, or if it is lost for good", "farm node remove " + n.Id}
+			if majority <= 0 { // a removal needs a leader
+				r = remedy{"Start it, or if most nodes are lost for good, see", "farm node recover --help"}
+			}
+			f.add(Node, n.Id, r, "node %s does not answer", n.Id)
+			continue
+		}
+		if leader := f.Status.GetLeader(); n.CutOff && leader != "" && leader != n.Id {
+			r := remedy{"Check the network between their addresses", "farm node list"}
+			f.add(Node, "leader of "+n.Id, r, "node %s cannot reach its leader %s", n.Id, leader)
+		}
+		if lag := newest - n.Applied; lag > MaxLag {
+			r := remedy{"Check its disk and network, and watch it catch up", "farm node list"}
+			f.add(Node, "log of "+n.Id, r, "node %s is %d log entries behind", n.Id, lag)
+		}
+		if ahead := time.Duration(n.ClockAhead); ahead != 0 {
+			direction := "ahead of"
+			if ahead < 0 {
+				direction = "behind"
+			}
+			r := remedy{"Synchronise that clock, and check again", "farm status"}
+			f.add(Node, "clock of "+n.Id, r, "the clock of %s is wrong: it is %v %s the farm's calendar",
+				n.Id, ahead.Abs().Round(time.Second), direction)
+		}
+		if hasLowDisk(n) {
+			f.add(Disk, n.Id, freeDiskSpace, "node %s has %d MiB of free disk space, and needs %d MiB to take new work", n.Id, n.Room>>20, n.LeastRoom>>20)
+		}
+		f.limits(" of node "+n.Id, n.NearLimits)
+	}
+}
+
+func (f *finder) limits(owner string, list []*api.LimitUsage) {
+	for _, l := range list {
+		if l.Name == memoryLimit {
+			f.memory(l)
+		} else if unit, isKept := keptFailureUnits[l.Name]; isKept {
+			f.keptFailures(l, unit)
+		} else if name := l.Name + owner; Near(l.Used, l.Max) {
+			if l.Object != "" {
+				name += " of " + l.Object
+			}
+			f.add(Limit, name, see(listOfLimit(l)), "the limit %s is near: %d of %d", name, l.Used, l.Max)
+		}
+	}
+}
+
+// listOfLimit returns the command that lists the users of a limit.
+func listOfLimit(l *api.LimitUsage) string {
+	if list, ok := listsOfLimits[l.Name]; ok {
+		return list
+	}
+	if strings.HasPrefix(l.Name, "namespace_") && l.Object != "" {
+		return "farm ns show " + l.Object
+	}
+	return "farm status"
+}
+
+// listsOfLimits has the limits whose users a command lists.
+var listsOfLimits = map[string]string{
+	"tasks": "farm queue list", "queues": "farm queue list", "queue_tasks": "farm queue list",
+	"keys": "farm queue list", "queue_keys": "farm queue list", "namespaces": "farm ns list",
+	"jobs": "farm job list", "file_bytes": "farm job list", "schedules": "farm cron list",
+	"workers": "farm worker list", "tokens": "farm token list",
+	"kept_tasks": "farm task list --state succeeded", "kept_bytes": "farm task list --state succeeded",
+}
+
+// memoryLimit is the name of the scheduler's account of memory among the limits.
+const memoryLimit = "memory"
+
+func (f *finder) memory(l *api.LimitUsage) {
+	r := see("farm queue list")
+	const refused = "no new work for backlogs"
+	memory := fmt.Sprintf("node %s's %d MiB of memory, and the largest backlog has %s", l.Object, l.Max>>20, f.Backlog)
+	switch {
+	case l.Used >= l.Max:
+		f.add(Limit, memoryLimit, r, "%s: tasks and namespaces fill %s", refused, memory)
+	case Near(l.Used, l.Max):
+		f.add(Limit, memoryLimit, r, "tasks and namespaces use %d MiB of %s", l.Used>>20, memory)
+	}
+}
+
+// silentWorkers adds one problem for all silent workers, because one broken network can silence thousands.
+func (f *finder) silentWorkers() {
+	var first string
+	var workers, attempts uint64
+	for _, w := range f.Status.GetWorkers() {
+		if w.Awaited > 0 {
+			first = cmp.Or(first, w.Id)
+			workers++
+			attempts += uint64(w.Awaited)
+		}
+	}
+	if workers == 0 {
+		return
+	}
+	who, whom := "worker "+first+" is", "it"
+	if workers > 1 {
+		who, whom = fmt.Sprintf("%d workers, such as %s, are", workers, first), "them"
+	}
+	r := remedy{"Restore the connection, or to stop waiting", "farm worker drain " + first}
+	f.add(Silent, "workers", r, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
+}
+
+// maxAsideProblems is the number of problems about workers that are set aside, because a whole rack can be broken.
+const maxAsideProblems = 10
+
+// asideWorkers adds a problem for each worker that is set aside. The last one stands for all that exceed the limit.
+func (f *finder) asideWorkers() {
+	var aside []*api.WorkerInfo
+	for _, w := range f.Status.GetWorkers() {
+		if len(w.SetAside) > 0 {
+			aside = append(aside, w)
+		}
+	}
+	for i, w := range aside[:min(len(aside), maxAsideProblems)] {
+		who := "worker " + w.Id + " is"
+		if i == maxAsideProblems-1 && len(aside) > maxAsideProblems {
+			who = fmt.Sprintf("%d further workers, such as %s, are", len(aside)-i, w.Id)
+		}
+		r := remedy{"Repair the machine, or to end its worker", "farm worker stop " + w.Id}
+		if w.Node != "" {
+			r = remedy{"Repair the machine, or to spare it", "farm node drain " + w.Node}
+		}
+		last := w.SetAside[len(w.SetAside)-1]
+		p := f.add(Aside, w.Id, r, "%s set aside for %s, because tasks that failed there have succeeded elsewhere", who, last.Work)
+		p.Task, p.Error = last.Task, last.Reason
+	}
+}

@@ -1,0 +1,80 @@
+package problem
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/api"
+)
+
+// keptFailureUnits has the units of the limits of kept failures, by the names of these limits.
+var keptFailureUnits = map[string]string{"kept_failures": "failed tasks", "kept_failure_bytes": "bytes of failed tasks"}
+
+// endKeptFailures is the one remedy that names a change of a selection, because only such a change lets held work go on.
+// Its command still only lists the tasks: the filter can match further failures, and farm cannot know which ones are wanted.
+const endKeptFailures = `Use these flags with "farm task retry" or "farm task remove"`
+
+// keptFailures adds a problem if a destination of messages, timers or subtasks nears its limit of failed
+// ones. The object of that limit has the conditions that select them, as in "method=Mail.Send ns=mail-*".
+func (f *finder) keptFailures(l *api.LimitUsage, unit string) {
+	list := listFailed
+	for condition := range strings.FieldsSeq(l.Object) {
+		flag, value, _ := strings.Cut(condition, "=")
+		if value != "*" || flag == "ns" { // several destinations share that limit, and only --ns takes a pattern
+			list += fmt.Sprintf(" --%s '%s'", flag, value)
+		}
+	}
+	subject := l.Name + " of " + l.Object
+	switch {
+	case l.Used >= l.Max:
+		f.add(Limit, subject, remedy{endKeptFailures, list}, "%s has %d %s (limit %d), so work that sends more is held back", l.Object, l.Used, unit, l.Max)
+	case Near(l.Used, l.Max):
+		f.add(Limit, subject, see(list), "%s has %d %s, and at %d farm holds back the work that sends more", l.Object, l.Used, unit, l.Max)
+	}
+}
+
+// lostFailures adds a problem for each queue that has lost failed tasks which should still be there.
+func (f *finder) lostFailures() {
+	r := f.Status.GetRetention()
+	for _, q := range r.GetQueues() {
+		whose, list := "queue "+q.Queue, listFailed+" --queue "+q.Queue
+		if q.Queue == "" {
+			whose, list = "several queues", listFailed
+		}
+		f.add(Lost, q.Queue, see(list), "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
+			whose, Stay(time.Duration(q.Failed)), Stay(time.Duration(r.Usual)))
+	}
+}
+
+// ExpiredFailures are failed tasks that a short retention period has removed.
+type ExpiredFailures struct {
+	Count uint64
+	Last  string // ID of the last one
+}
+
+// expiredFailures adds a problem for each queue that has ExpiredFailures.
+func (f *finder) expiredFailures() {
+	for _, queue := range slices.Sorted(maps.Keys(f.ExpiredFailures)) {
+		x := f.ExpiredFailures[queue]
+		f.add(Failed, "expired in "+queue, see("farm queue show "+queue),
+			"in queue %s, %s failed within the last 7 days and expired because of a short --keep, and the last one was %s",
+			queue, tasksThat(x.Count, "has", "have"), x.Last)
+	}
+}
+
+// Stay describes the time for which tasks stay. It rounds down, so that the text never promises too much.
+func Stay(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d >= 2*day:
+		return fmt.Sprintf("%d days", d/day)
+	case d >= 2*time.Hour:
+		return fmt.Sprintf("%d hours", d/time.Hour)
+	case d >= 2*time.Minute:
+		return fmt.Sprintf("%d minutes", d/time.Minute)
+	}
+	return fmt.Sprintf("%d s", d/time.Second)
+}

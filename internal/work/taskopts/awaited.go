@@ -1,0 +1,47 @@
+package taskopts
+
+import (
+	"context"
+	"time"
+
+	"farm/internal/work/kinds"
+)
+
+// This file lets an interface of farm say that it waits for the tasks which it submits. Without that mark, the library
+// takes each task for detached unless the same request waits for it.
+
+type awaitedKey struct{}
+
+// Awaited returns a context for submissions and watches whose outcomes the caller will pass on to its user.
+func Awaited(ctx context.Context) context.Context { return Lingering(ctx, 0) }
+
+// MaxLinger is far below the time after which a client takes an unanswered submission for lost.
+const MaxLinger = 500 * time.Millisecond
+
+// Lingering is like Awaited, but lets Client.Submit wait up to d for the end of the task. Submitted.Wait
+// then needs no request.
+func Lingering(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, awaitedKey{}, d)
+}
+
+// Linger returns the time that Lingering has put into a context, or 0.
+func Linger(ctx context.Context) time.Duration {
+	d, _ := ctx.Value(awaitedKey{}).(time.Duration)
+	return d
+}
+
+// IsAwaited reports whether a context comes from Awaited or Lingering.
+func IsAwaited(ctx context.Context) bool { return ctx.Value(awaitedKey{}) != nil }
+
+// leaveTimeout limits the last request of a caller that stops waiting.
+const leaveTimeout = 2 * time.Second
+
+// LeaveTask calls detach for a task whose call names a method, even if the context has ended.
+func LeaveTask(ctx context.Context, id, call string, detach func(context.Context, string) error) {
+	if kinds.ReceiverOf(call) == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer cancel()
+	_ = detach(ctx, id) // the caller reports anyway that it lacks the outcome
+}

@@ -1,0 +1,102 @@
+package warning
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"farm/internal/work/group"
+)
+
+// RerunError is the refusal of a script that starts again. Package tasks exports it as ReplayError.
+type RerunError struct {
+	Err error // the conflict, with its cause
+
+	// To begin anew, stop the loops of Stop, and remove the namespaces of Remove.
+	Stop, Remove []string
+	CancelTimers bool // the removal must cancel timers that others have set
+	// KeepsID means that the work has had an effect that no removal of namespaces takes back. If Loop is
+	// set, that loop must be removed too. Other work needs a new ID.
+	KeepsID bool
+	Loop    string
+	// NeedsNewIDs means that any ID of the script can stay taken, as by the original of a fork. It takes precedence over KeepsID.
+	NeedsNewIDs bool
+
+	// Edited means that the ID has run with other code, or has set another value. Otherwise the same call
+	// goes on with the present values, if its StepOptions.Resume has the namespaces of Resume.
+	Edited bool
+	Resume []string
+
+	// GoOn is that call in the words of an interface, such as a command line. It can be empty.
+	GoOn string
+}
+
+// Error returns the conflict, and each way on in a line of its own.
+func (e *RerunError) Error() string { return e.Err.Error() + "\n" + strings.Join(e.Advice(), "\n") }
+
+// Unwrap returns the conflict.
+func (e *RerunError) Unwrap() error { return e.Err }
+
+// Advice returns a line for each way on.
+func (e *RerunError) Advice() []string {
+	lines := []string{"to begin anew: " + e.anew()}
+	if e.Edited {
+		return lines
+	}
+	view := "an empty view"
+	if len(e.Resume) > 0 {
+		view = "the view " + group.Selection(e.Resume)
+	}
+	return append(lines, "to go on with the present values: "+cmp.Or(e.GoOn, "repeat the call with "+view+" in StepOptions.Resume"))
+}
+
+func (e *RerunError) anew() string {
+	var commands []string
+	for _, id := range e.Stop {
+		commands = append(commands, "farm task cancel "+id)
+	}
+	start := "start the script again"
+	switch {
+	case e.NeedsNewIDs:
+		start += " with new IDs for all its commands"
+	case e.KeepsID && e.Loop != "":
+		commands = append(commands, "farm task remove --force "+e.Loop)
+	case e.KeepsID || len(e.Remove) == 0:
+		start += " with a new ID for this command"
+	}
+	if len(e.Remove) > 0 {
+		commands = append(commands, e.removal())
+	}
+	if len(commands) == 0 {
+		return start
+	}
+	return strings.Join(commands, " && ") + ", and " + start
+}
+
+func (e *RerunError) removal() string {
+	selection := group.Selection(e.Remove)
+	if strings.Contains(selection, "{") { // names have no other character that needs quotes
+		selection = "'" + selection + "'"
+	}
+	if e.CancelTimers {
+		return "farm ns remove --cancel " + selection
+	}
+	return "farm ns remove " + selection
+}
+
+// include adds the advice for another namespace of the same command.
+func (e *RerunError) include(other *RerunError) {
+	e.Stop, e.Remove = union(e.Stop, other.Stop), union(e.Remove, other.Remove)
+	e.CancelTimers, e.KeepsID = e.CancelTimers || other.CancelTimers, e.KeepsID || other.KeepsID
+	e.NeedsNewIDs = e.NeedsNewIDs || other.NeedsNewIDs
+}
+
+// union appends the further names that a list lacks.
+func union(list, further []string) []string {
+	for _, name := range further {
+		if !slices.Contains(list, name) {
+			list = append(list, name)
+		}
+	}
+	return list
+}

@@ -1,0 +1,101 @@
+package warning
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// NamedSets gathers the outcomes of one named set or scatter in its namespaces. Several goroutines can
+// call Skip, Refuse and Refuses. The other methods follow when all have returned.
+type NamedSets struct {
+	ID, Variable string
+
+	mu      sync.Mutex
+	skipped []string
+	at      time.Time        // of the first set that is skipped
+	refused map[string]error // the answers of the farm
+}
+
+type setsKey struct{}
+
+// Gather returns a context whose named sets report to s, and say nothing themselves.
+func (s *NamedSets) Gather(ctx context.Context) context.Context {
+	return context.WithValue(ctx, setsKey{}, s)
+}
+
+// NamedSetsOf returns the receiver of Gather, or nil.
+func NamedSetsOf(ctx context.Context) *NamedSets {
+	s, _ := ctx.Value(setsKey{}).(*NamedSets)
+	return s
+}
+
+// Skip records that the ID had set the variable of a namespace at some time.
+func (s *NamedSets) Skip(namespace string, at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.skipped = append(s.skipped, namespace)
+	if s.at.IsZero() || at.Before(s.at) {
+		s.at = at
+	}
+}
+
+// Refuse records the farm's answer that the ID has set another value in a namespace. It returns the
+// conflict for that namespace alone, which wraps sentinel.
+func (s *NamedSets) Refuse(namespace string, answer, sentinel error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refused == nil {
+		s.refused = map[string]error{}
+	}
+	s.refused[namespace] = answer
+	return s.conflictIn([]string{namespace}, sentinel)
+}
+
+// Refuses reports whether Refuse was called for a namespace.
+func (s *NamedSets) Refuses(namespace string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.refused[namespace] != nil
+}
+
+// Notice returns the line about the skipped sets, or "".
+func (s *NamedSets) Notice() string {
+	if len(s.skipped) == 0 {
+		return ""
+	}
+	slices.SortFunc(s.skipped, byNumber)
+	return fmt.Sprintf("the ID %s has already set %s in %s on %s, and is skipped there", s.ID, s.Variable, SomeNames(s.skipped), Date(s.at))
+}
+
+// Conflict returns one error for all refused sets, which wraps sentinel, or nil if there are none.
+func (s *NamedSets) Conflict(sentinel error) error {
+	if len(s.refused) == 0 {
+		return nil
+	}
+	return s.conflictIn(slices.SortedFunc(maps.Keys(s.refused), byNumber), sentinel)
+}
+
+// conflictIn words the conflict anew, because the farm's text has only an ID that is derived from the user's.
+func (s *NamedSets) conflictIn(namespaces []string, sentinel error) error {
+	all := &RerunError{Edited: true}
+	all.Err = fmt.Errorf("%w: the ID %s has already set %s in %s to another value", sentinel, s.ID, s.Variable, SomeNames(namespaces))
+	for _, name := range namespaces {
+		if e, hasAdvice := errors.AsType[*RerunError](s.refused[name]); hasAdvice {
+			all.include(e)
+		}
+	}
+	if len(all.Remove) == 0 {
+		return fmt.Errorf("%w: use another ID for another value", all.Err)
+	}
+	slices.SortFunc(all.Remove, byNumber)
+	return all
+}
+
+// byNumber orders names so that c9 precedes c10.
+func byNumber(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }

@@ -1,0 +1,24 @@
+package warning
+
+import "strings"
+
+// selectionAdvice replaces the advice to change a selection of tasks. The scheduler stores these
+// refusals, so all nodes must keep their words.
+var selectionAdvice = strings.NewReplacer(
+	"cancel tasks other than timers, remove namespaces, or give the nodes more memory", freeMemory,
+	"cancel tasks, remove namespaces, or give the nodes more memory", freeMemory,
+	`, wait until others expire, or use "farm task remove --force"`, ", or wait until others expire",
+	`remove the tasks of finished jobs with "farm task remove", or use a granted folder`,
+	`use a granted folder, or see what jobs store with "farm job list"`,
+)
+
+const freeMemory = "or give the nodes more memory"
+
+// WithSafeAdvice returns a refusal without the advice that can repeat or lose work. AnotherID takes
+// the place of the bare advice at the end of a conflict.
+func WithSafeAdvice(message string) string {
+	if conflict, isBare := strings.CutSuffix(message, bareAdvice); isBare {
+		return conflict + AnotherID
+	}
+	return selectionAdvice.Replace(message)
+}
