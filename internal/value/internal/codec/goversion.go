@@ -10,6 +10,7 @@ import (
 
 	celljson "farm/internal/base/text/celljson"
 	"farm/internal/base/userpackage"
+	"farm/internal/value/os"
 )
 
 // Encoded values describe the types of the standard library as Go 1.26 declares them, whichever Go
@@ -23,10 +24,20 @@ var jsonTypeNames = map[reflect.Type]string{
 	reflect.TypeFor[celljson.Encoder](): "Encoder",
 }
 
+// module is the path of farm's module, which "make module-path" changes.
+const module = "farm"
+
+// storedPathOfFile is the import path of the os.File of cells in encoded values, as after
+// "var w io.Writer = os.Stdout". It is a part of the format, although no package has it.
+const storedPathOfFile = module + "/namespace/internal/os"
+
 // StoredName returns the import path and the name of a type in encoded values.
 func StoredName(rt reflect.Type) (pkg, name string) {
 	if name, ok := jsonTypeNames[rt]; ok {
 		return celljson.Path, name
+	}
+	if rt == reflect.TypeFor[os.File]() {
+		return storedPathOfFile, rt.Name()
 	}
 	return userpackage.InCell(rt.PkgPath(), rt.Name())
 }
