@@ -139,7 +139,9 @@ func writeFields(t *testing.T, b *strings.Builder, typ reflect.Type, described m
 			continue
 		}
 		about := f.Tag.Get("about")
-		if about == "" && (strings.HasPrefix(typ.PkgPath(), "farm/cmd/farm") || typ.PkgPath() == "farm/cmd/farm/internal/view") {
+		// The page refers to "go doc" for the results of benchmarks.
+		needsText := strings.HasPrefix(typ.PkgPath(), "farm/cmd/farm") && typ.PkgPath() != "farm/cmd/farm/internal/bench"
+		if about == "" && needsText {
 			t.Errorf("%s.%s does not say what it means", typ.Name(), f.Name)
 		}
 		text, of := typeText(f.Type)
