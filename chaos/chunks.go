@@ -15,8 +15,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/api"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/api"
+	"farm/internal/base/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"

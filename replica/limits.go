@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 
-	"farm/internal/base/sys/openfiles"
-	"farm/internal/resources/offer"
+	"farm/internal/base/process/openfiles"
+	"farm/internal/work/resources/offer"
 )
 
 // ErrLimits means that the operating system gives the process too few resources for a node. The

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/resources"
-	"farm/internal/work/waiting"
+	"farm/internal/work/resources"
+	"farm/internal/work/warning/waiting"
 	"farm/scheduler/internal/placement"
 )
 

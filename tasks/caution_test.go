@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"farm/api"
-	"farm/internal/dev/faketime"
-	"farm/internal/work/caution"
+	"farm/internal/api"
+	"farm/internal/testutil/faketime"
+	"farm/internal/work/warning/caution"
 )
 
 func TestRetryAllLeavesOutCautions(t *testing.T) {

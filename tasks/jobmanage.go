@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"farm/api"
-	"farm/internal/work/waiting"
+	"farm/internal/api"
+	"farm/internal/work/warning/waiting"
 )
 
 // JobWait is the reason why a job waits. The zero value means that it does not, or that the farm cannot tell.

@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/chunk"
+	"farm/internal/namespace/form"
+	"farm/internal/value"
 	"farm/internal/work/group"
-	"farm/internal/work/remark"
-	"farm/namespace/form"
-	"farm/namespace/value"
+	"farm/internal/work/warning"
 )
 
 // Namespace refers to a durable namespace. Creating a Namespace value makes no request; the first
@@ -235,7 +235,7 @@ func (n *Namespace) drop(ctx context.Context, withTimers bool) error {
 	if err := n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: q}}); err != nil {
 		return err
 	}
-	remark.Inquire(ctx, n.name, n.c.remarkOnFailedMessages)
+	warning.Inquire(ctx, n.name, n.c.remarkOnFailedMessages)
 	return nil
 }
 
@@ -282,7 +282,7 @@ func (n *Namespace) Fork(ctx context.Context, to string) error {
 }
 
 // Contents is the content of a namespace at one version, in an opaque encoding. Export in package
-// farm/namespace writes it to a file.
+// farm/internal/namespace writes it to a file.
 type Contents struct {
 	Version uint64
 	Items   map[string][]byte
@@ -366,7 +366,7 @@ func (n *Namespace) Show(ctx context.Context) (*NamespaceInfo, error) {
 }
 
 // Items returns the stored items of the namespace, with only the beginning of large variables.
-// Package farm/namespace can check a cell against them.
+// Package farm/internal/namespace can check a cell against them.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
@@ -464,7 +464,7 @@ func (n *Namespace) change(ctx context.Context, verb string, msg *api.Call) (*ap
 	r, err := n.sendChange(ctx, msg)
 	if err == nil {
 		isAskedFor := msg.GetDrop().GetCancel()
-		if notice := r.GetTask().GetNotice(); !remark.Tell(ctx, notice) && !isAskedFor {
+		if notice := r.GetTask().GetNotice(); !warning.Tell(ctx, notice) && !isAskedFor {
 			warnOnce(notice)
 		}
 		if !hasSucceeded(r) {

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/failpoint"
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/base/sys/failpoint"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 )
 
 // runningNode is a "farm node" process.

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/base/sys/clock"
-	"farm/internal/dev/tier"
+	"farm/internal/base/clock"
+	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
 )

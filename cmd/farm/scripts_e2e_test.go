@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/base/sys/clock"
-	"farm/internal/dev/tier"
+	"farm/internal/base/clock"
+	"farm/internal/testutil/tier"
 )
 
 // growthScript has a collector, a parameter without an ID, a loop from standard input, and a last step. "@"

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/clock"
 	"farm/internal/base/net/ports/portstest"
-	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
-	"farm/internal/dev/tier"
+	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
 

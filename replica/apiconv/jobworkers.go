@@ -1,8 +1,8 @@
 package apiconv
 
 import (
-	"farm/api"
-	"farm/internal/taskopts/batches"
+	"farm/internal/api"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 )
 
@@ -24,7 +24,7 @@ func OnlyInput(t *scheduler.TaskRecord) []byte {
 		return nil
 	}
 	if len(work.Inputs) == 1 {
-		return batches.Given(work)[0]
+		return mapjob.GivenInputs(work)[0]
 	}
 	return work.Input
 }

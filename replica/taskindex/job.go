@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/names"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/scheduler"
 )
 

@@ -6,9 +6,9 @@ import (
 	"math"
 	"slices"
 
-	"farm/api"
+	"farm/internal/api"
 	"farm/internal/work/source"
-	"farm/internal/work/waiting"
+	"farm/internal/work/warning/waiting"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

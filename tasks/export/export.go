@@ -20,12 +20,12 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/sys/atomicfile"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/base/disk/atomicfile"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/tables/npy"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
-	"farm/namespace/value"
+	"farm/internal/value"
 	"farm/tasks"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"path/filepath"
 
-	"farm/api"
-	"farm/internal/base/sys/failpoint"
+	"farm/internal/api"
+	"farm/internal/base/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 )

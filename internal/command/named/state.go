@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"farm/api"
-	"farm/internal/base/sys/datafolder"
+	"farm/internal/api"
+	"farm/internal/base/disk/datafolder"
 	"farm/internal/command/here"
 	"farm/internal/command/shell"
 )

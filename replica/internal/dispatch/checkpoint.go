@@ -3,9 +3,9 @@ package dispatch
 import (
 	"time"
 
-	"farm/api"
-	"farm/internal/base/sys/failpoint"
-	"farm/replica/leases"
+	"farm/internal/api"
+	"farm/internal/base/failpoint"
+	"farm/replica/internal/leases"
 	"farm/scheduler"
 )
 

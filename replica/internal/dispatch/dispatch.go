@@ -8,10 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/api"
-	"farm/internal/work/slow"
+	"farm/internal/api"
+	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
+	"farm/replica/internal/leases"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/reads"
 	"farm/replica/internal/security"
@@ -19,7 +20,6 @@ import (
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
-	"farm/replica/leases"
 	"farm/scheduler"
 )
 
@@ -42,7 +42,7 @@ type Dispatcher struct {
 	log       *slog.Logger
 	heartbeat time.Duration // time after which the others replace a silent leader
 
-	slow  slow.Watch
+	slow  warning.SlowWatch
 	Reads *reads.Table
 
 	receivers reads.Receivers

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"farm/api"
-	"farm/internal/base/sys/clock"
-	"farm/internal/base/sys/failpoint"
-	"farm/replica/consensus"
+	"farm/internal/api"
+	"farm/internal/base/clock"
+	"farm/internal/base/failpoint"
+	"farm/replica/internal/consensus"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/api"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"

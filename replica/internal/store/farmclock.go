@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/base/sys/clock"
-	"farm/replica/logtime"
+	"farm/internal/base/clock"
+	"farm/replica/internal/logtime"
 	"farm/scheduler"
 )
 

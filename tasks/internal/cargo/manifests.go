@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/api"
-	"farm/internal/base/sys/usercache"
+	"farm/internal/api"
+	"farm/internal/base/disk"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 )
@@ -40,8 +40,8 @@ func manifestPath(list *bundle.List, now time.Time) string {
 	return manifestCache().Path(hex.EncodeToString(sum[:]))
 }
 
-func manifestCache() usercache.Folder {
-	return usercache.Folder{Name: "manifests", Files: maxManifests}
+func manifestCache() disk.UserCache {
+	return disk.UserCache{Name: "manifests", Files: maxManifests}
 }
 
 // DescribeBundle sets the manifest of a bundle's parcel, from the cache if possible.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"farm/api"
-	"farm/internal/base/sys/headroom"
+	"farm/internal/api"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 )

@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/base/sys/usercache"
-	"farm/internal/wire"
+	"farm/internal/base/disk"
+	"farm/internal/base/wire"
 )
 
 // The received files of a loop give way when the farm's disks are full. A script that repeats or extends
@@ -23,7 +23,7 @@ const (
 	maxRoundMemoBytes = 64 << 20 // a longer memo gets no further record
 )
 
-func roundMemos() usercache.Folder { return usercache.Folder{Name: "rounds", Files: maxRoundMemos} }
+func roundMemos() disk.UserCache { return disk.UserCache{Name: "rounds", Files: maxRoundMemos} }
 
 // RoundsMemo records which files of one loop a folder has received.
 type RoundsMemo struct {

@@ -1,0 +1,105 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"farm/internal/base/memory"
+)
+
+// A request reserves its share before using it. One token gets at most half of each budget, so neither its slow
+// nor its large requests hold up other tokens. A body costs no memory from a budget until it has arrived, see body.go.
+
+// The budgets of a node.
+const (
+	// MaxRequestMemory is the memory for the large requests that a node decodes and hands to the farm.
+	MaxRequestMemory = 384 << 20
+	// MaxSmallRequestMemory is the memory for the requests that need at most smallRequest, so that they never wait
+	// behind a large one.
+	MaxSmallRequestMemory = 128 << 20
+	// MaxTransfers is the number of archives that a node receives at the same time, and the number of archives,
+	// tables and arrays that it sends.
+	MaxTransfers = 8
+	// MaxReaders is the number of variables and pages of results that a node holds for answers at the same time.
+	MaxReaders = 8
+	// MaxLookups is the number of tasks and of pages of lists that it holds for answers at the same time.
+	MaxLookups = 32
+	// MaxResultMemory is the memory for the results of tasks that are on their way.
+	MaxResultMemory = 384 << 20
+	// MaxBudgetWait is the time for which a request waits for its turn.
+	MaxBudgetWait = 30 * time.Second
+
+	// A budget of memory is at most the node's memory divided by memoryParts, or by smallMemoryParts for small requests.
+	memoryParts, smallMemoryParts = 4, 16
+
+	smallRequest = 2 << 20
+	// memoryPerResultByte is the number of copies of a result between its chunks and the answer.
+	memoryPerResultByte = 5
+)
+
+// budgets are shared by all requests.
+type budgets struct {
+	memory, smallMemory, uploads, downloads, readers, lookups, results, values *namedBudget
+}
+
+func newBudgets() *budgets {
+	part := memory.PartOfLimit(memoryParts)
+	return &budgets{
+		memory:      newNamedBudget(min(MaxRequestMemory, part), "memory for large requests"),
+		smallMemory: newNamedBudget(min(MaxSmallRequestMemory, memory.PartOfLimit(smallMemoryParts)), "memory for small requests"),
+		uploads:     newNamedBudget(MaxTransfers, "room to receive archives"),
+		downloads:   newNamedBudget(MaxTransfers, "room to send files"),
+		readers:     newNamedBudget(MaxReaders, "room to read variables and results"),
+		lookups:     newNamedBudget(MaxLookups, "room to read tasks and lists"),
+		results:     newNamedBudget(min(MaxResultMemory, part), "memory for the results of tasks"),
+		values:      newNamedBudget(part, "memory for variables and pages of results"),
+	}
+}
+
+// namedBudget is a budget with a name for errors.
+type namedBudget struct {
+	what   string
+	budget *memory.Budget[tokenKey]
+}
+
+func newNamedBudget(size int64, what string) *namedBudget {
+	return &namedBudget{what, memory.NewBudget[tokenKey](size)}
+}
+
+// take waits until a token can have an amount, which is at most its whole share. release can be called repeatedly.
+func (r *namedBudget) take(ctx context.Context, token tokenKey, amount int64) (release func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, MaxBudgetWait)
+	defer cancel()
+	release, err = r.budget.Take(ctx, token, amount)
+	switch {
+	case errors.Is(err, memory.ErrShareUsed):
+		return nil, refuse(http.StatusServiceUnavailable, "other requests of this token use its share of the node's %s; try again, or use another node", r.what)
+	case err != nil:
+		return nil, refuse(http.StatusServiceUnavailable, "other requests use the node's %s; try again, or use another node", r.what)
+	}
+	return release, nil
+}
+
+// reserveResult waits for the memory that the result of a task needs until the request ends.
+func (c *call) reserveResult(size int64) error { return c.reserveAnswer(c.budgets.results, size) }
+
+// reserveValue is reserveResult for a variable, or for a result in a page.
+func (c *call) reserveValue(size int64) error { return c.reserveAnswer(c.budgets.values, size) }
+
+func (c *call) reserveAnswer(b *namedBudget, size int64) error {
+	if size <= directBytes {
+		return nil
+	}
+	c.dropResult()
+	release, err := b.take(c.r.Context(), c.token, size*memoryPerResultByte)
+	c.releaseResult = release
+	return err
+}
+
+func (c *call) dropResult() {
+	if c.releaseResult != nil {
+		c.releaseResult()
+	}
+}

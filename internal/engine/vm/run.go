@@ -1,0 +1,388 @@
+package vm
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/tools/go/ssa"
+
+	"farm/internal/base/process"
+)
+
+// run is one execution of the program: from a call into the machine until all goroutines of that
+// call have ended. Its goroutines check it to find out whether they must stop.
+type run struct {
+	stop        atomic.Bool
+	failed      atomic.Pointer[failure]
+	mapUses     atomic.Pointer[mapUses] // nil while the run has only one goroutine
+	contextDone <-chan struct{}         // identifies the context of the call
+
+	onStuck     func(CallResult) // see CallOptions; can be nil
+	stopTimeout time.Duration
+	firstOver   atomic.Bool // with onStuck: the first goroutine has returned, or its time is over
+
+	// Most runs are short and need no channels, so these are made on demand.
+	mu             sync.Mutex
+	done           chan struct{} // see stopped
+	question       chan struct{} // see questioned
+	goroutineCount int           // goroutines of the program, without the first one
+	noGoroutines   chan struct{} // receives a value when goroutineCount becomes zero; nil before the first goroutine
+	deadlockDetector
+}
+
+// failure is the first error that stopped a run.
+type failure struct{ err error }
+
+// usualEnd stops the goroutines that remain after a call.
+var usualEnd = &failure{ErrCancelled}
+
+// fail stops the run. Each goroutine ends at its next loop iteration, call or wait.
+func (r *run) fail(err error) { r.end(&failure{err}) }
+
+func (r *run) end(f *failure) {
+	if !r.failed.CompareAndSwap(nil, f) {
+		return
+	}
+	r.mu.Lock()
+	r.stop.Store(true)
+	if r.done != nil {
+		close(r.done)
+	}
+	r.mu.Unlock()
+	r.askDoubtful()
+	if r.onStuck != nil && !r.firstOver.Load() {
+		time.AfterFunc(r.stopTimeout, r.reportStuck)
+	}
+}
+
+// stopped returns a channel that is closed when stop is set.
+func (r *run) stopped() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.done == nil {
+		r.done = make(chan struct{})
+		if r.stop.Load() {
+			close(r.done)
+		}
+	}
+	return r.done
+}
+
+// goroutineStarted and goroutineEnded count the goroutines of the program.
+func (r *run) goroutineStarted() {
+	r.mapUses.Store(sharedMapUses())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.noGoroutines == nil {
+		r.noGoroutines = make(chan struct{}, 1)
+	}
+	r.others.Add(1)
+	r.goroutineCount++
+}
+
+func (r *run) goroutineEnded() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.others.Add(-1)
+	r.waitersChanged()
+	r.goroutineCount--
+	if r.goroutineCount == 0 {
+		select {
+		case r.noGoroutines <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (r *run) goroutines() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.goroutineCount
+}
+
+// waitForGoroutines waits until all goroutines have ended, stop is closed, or watch reports that the
+// time is over. It returns the number of goroutines that are left.
+func (r *run) waitForGoroutines(stop <-chan struct{}, timeout time.Duration, watch func(time.Duration, func()) (stop func())) int {
+	if r.goroutines() == 0 {
+		return 0
+	}
+	over := make(chan struct{})
+	defer watch(timeout, func() { close(over) })()
+	for {
+		if r.goroutines() == 0 {
+			return 0
+		}
+		select {
+		case <-r.noGoroutines:
+		case <-stop:
+			return r.goroutines()
+		case <-over:
+			return r.goroutines()
+		}
+	}
+}
+
+// ErrCancelled is returned if a run was stopped without another error.
+var ErrCancelled = errors.New("cancelled")
+
+// ErrGoexit is returned if the first goroutine of a call ended with runtime.Goexit.
+var ErrGoexit = errors.New("runtime.Goexit in the first goroutine")
+
+// Cancel stops everything that runs in the machine with the error err. Each goroutine ends at its
+// next loop iteration, call or wait.
+func (m *Machine) Cancel(err error) { m.currentRun.Load().fail(err) }
+
+// Goroutines returns the number of goroutines of the current run, including the first one.
+func (m *Machine) Goroutines() int { return m.currentRun.Load().goroutines() + 1 }
+
+// RunMain initialises a package and calls its function main. When main returns, RunMain stops the
+// other goroutines.
+func (m *Machine) RunMain(ctx context.Context, pkg *ssa.Package) error {
+	r := &run{}
+	m.currentRun.Store(r)
+	defer context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })()
+	err := m.runFirst(r, pkg.Func("init"), nil)
+	if f := pkg.Func("main"); err == nil && f != nil {
+		err = m.runFirst(r, f, nil)
+	}
+	if errors.Is(err, ErrGoexit) {
+		err = r.waitAfterGoexit()
+	}
+	r.fail(ErrCancelled) // stops the remaining goroutines
+	if f := r.failed.Load(); !errors.Is(f.err, ErrCancelled) && !errors.Is(err, errExitZero) {
+		err = f.err
+	}
+	if errors.Is(err, errExitZero) {
+		err = nil
+	}
+	return err
+}
+
+// runFirst calls a function without parameters and results as the first goroutine of a run. again is as in CallOptions.
+func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err error) {
+	t := m.threads.Get().(*thread)
+	t.run, t.isCallback, t.isFirst = r, false, true
+	defer func() {
+		x := recover()
+		r.firstReturned.Store(true)
+		if _, ok := x.(goexitPanic); ok {
+			err = ErrGoexit
+		} else if x != nil {
+			err = r.panicToError(x)
+		}
+	}()
+	r.firstReturned.Store(false)
+	callee := target{code: m.codeOf(fn)}
+	t.call(callee)
+	for again != nil && r.likeNew() && again() {
+		t.call(callee)
+	}
+	t.isFirst = false
+	t.release()
+	return nil
+}
+
+// likeNew reports whether the run continues, has had only one goroutine, and has not concerned its deadlockDetector.
+func (r *run) likeNew() bool {
+	return !r.stop.Load() && r.mapUses.Load() == nil && r.timers.Load() == 0 && r.transitions.Load() == 0
+}
+
+// waitAfterGoexit waits for the other goroutines after the first one has called runtime.Goexit.
+func (r *run) waitAfterGoexit() error {
+	for r.goroutines() > 0 {
+		select {
+		case <-r.noGoroutines:
+		case <-r.stopped():
+			return r.panicToError(stopPanic{})
+		}
+	}
+	return newPanicError("no goroutines (main called runtime.Goexit) - deadlock!", nil)
+}
+
+// panicToError converts the panic value that ended a thread to an error.
+func (r *run) panicToError(x any) error {
+	switch x := x.(type) {
+	case stopPanic:
+		if f := r.failed.Load(); f != nil {
+			return f.err
+		}
+		return ErrCancelled
+	case *PanicError:
+		return x
+	case *compileError:
+		return &LoadError{Msg: x.msg, Pos: x.pos, Refused: x.refused}
+	case *ExitError:
+		if x.Code == 0 {
+			return errExitZero
+		}
+		return x
+	case *ResourceError:
+		return x
+	}
+	return newPanicError(x, nil)
+}
+
+// CallOptions configures Machine.Call, Text and Do.
+type CallOptions struct {
+	// Program marks a whole program: when its function returns, the other goroutines are stopped.
+	// Otherwise they may continue for the time Grace, or ten times as long while they run or are ready to run.
+	Program     bool
+	Grace       time.Duration // time that goroutines may continue after the function has returned
+	StopTimeout time.Duration // time that goroutines have to end after they are stopped
+	// OnStuck, if it is not nil, makes Call run the function in the caller's goroutine. This is
+	// faster, because a new goroutine wakes a processor. But then Call cannot return while native
+	// code does not end. In this case another goroutine calls OnStuck with the result, and Call
+	// never returns.
+	OnStuck func(CallResult)
+	// Again, if it is not nil, makes Call repeat the function for as long as Again returns true. Call does not
+	// ask after the function has failed, started a goroutine, or left a timer that can start one. Again must not use the machine.
+	Again func() bool
+}
+
+// CallResult is the result of Machine.Call.
+type CallResult struct {
+	// Err is the error of the program: a *PanicError, *ExitError (also for exit code 0),
+	// *ResourceError, *LoadError, ErrGoexit, or the cause of the context's end.
+	Err error
+	// Unfinished is the number of goroutines that did not end by themselves in time. For a program
+	// it is the number of goroutines that could not be stopped.
+	Unfinished int
+	// Stuck reports that native code is still running and cannot be stopped. The machine must not
+	// be used again.
+	Stuck bool
+}
+
+// Call runs a function without parameters and results. It returns when all goroutines of the
+// function have ended, or when it has stopped them because ctx ended. Only one call may run at a
+// time.
+func (m *Machine) Call(ctx context.Context, fn *ssa.Function, opt CallOptions) CallResult {
+	return m.runAndWait(ctx, opt, func(r *run) error { return m.runFirst(r, fn, opt.Again) })
+}
+
+// Text returns the text of v as in the message of a panic. It may call methods of v until ctx ends.
+func (m *Machine) Text(ctx context.Context, v any, opt CallOptions) (string, CallResult) {
+	text := make(chan string, 1)
+	end := m.runAndWait(ctx, opt, func(*run) error {
+		text <- panicText(v)
+		return nil
+	})
+	select {
+	case s := <-text:
+		return s, end
+	default:
+		return "", end
+	}
+}
+
+// Do calls f, a native function that may call methods of the program's values, until ctx ends.
+func (m *Machine) Do(ctx context.Context, f func() error, opt CallOptions) CallResult {
+	return m.runAndWait(ctx, opt, func(r *run) (err error) {
+		defer func() {
+			if x := recover(); x != nil {
+				err = r.panicToError(x)
+			}
+		}()
+		return f()
+	})
+}
+
+// Watch makes the following calls with ctx cheaper, until stop is called: they share one reaction to the end of ctx.
+func (m *Machine) Watch(ctx context.Context) (stop func()) {
+	done := ctx.Done()
+	m.watched = done
+	forget := context.AfterFunc(ctx, func() {
+		if r := m.currentRun.Load(); r.contextDone == done {
+			r.fail(context.Cause(ctx))
+		}
+	})
+	return func() {
+		m.watched = nil
+		forget()
+	}
+}
+
+// runAndWait calls f as the first goroutine of a new run and waits until all goroutines of the run
+// have ended.
+func (m *Machine) runAndWait(ctx context.Context, opt CallOptions, f func(r *run) error) CallResult {
+	r := &run{contextDone: ctx.Done(), onStuck: opt.OnStuck, stopTimeout: opt.StopTimeout}
+	m.currentRun.Store(r)
+	if r.contextDone != m.watched {
+		defer context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })()
+	} else if ctx.Err() != nil { // Watch may have reacted before this run
+		r.fail(context.Cause(ctx))
+	}
+	var err error
+	stuck := false
+	if r.onStuck != nil {
+		err = r.inCallerGoroutine(f)
+	} else {
+		err, stuck = r.inNewGoroutine(f)
+	}
+	unfinished := 0
+	if err == nil && !opt.Program && r.goroutines() > 0 {
+		unfinished = r.waitForGoroutines(r.stopped(), opt.Grace, process.AfterGrace)
+	}
+	r.end(usualEnd)
+	if f := r.failed.Load(); f != usualEnd && !errors.Is(f.err, ErrCancelled) {
+		err, unfinished = f.err, 0
+	}
+	err = publicExitError(err)
+	if n := r.waitForGoroutines(nil, opt.StopTimeout, process.WatchCall); n > 0 {
+		unfinished, stuck = max(unfinished, n), true
+	}
+	return CallResult{Err: err, Unfinished: unfinished, Stuck: stuck}
+}
+
+// publicExitError replaces the internal error for os.Exit(0) by the one that Call returns.
+func publicExitError(err error) error {
+	if errors.Is(err, errExitZero) {
+		return &ExitError{}
+	}
+	return err
+}
+
+// inNewGoroutine calls f in a new goroutine. It stops waiting if f does not end in time after the
+// run is stopped.
+func (r *run) inNewGoroutine(f func(r *run) error) (err error, stuck bool) {
+	result := make(chan error, 1)
+	go func() { result <- f(r) }()
+	return awaitFirst(r, result, r.stopTimeout)
+}
+
+// inCallerGoroutine calls f in the caller's goroutine. If f does not end in time after the run is
+// stopped, another goroutine calls onStuck, and inCallerGoroutine blocks forever.
+func (r *run) inCallerGoroutine(f func(r *run) error) error {
+	err := f(r)
+	if !r.firstOver.CompareAndSwap(false, true) {
+		select {}
+	}
+	return err
+}
+
+// reportStuck calls onStuck, unless the first goroutine has returned.
+func (r *run) reportStuck() {
+	if r.firstOver.CompareAndSwap(false, true) {
+		r.onStuck(CallResult{Err: publicExitError(r.panicToError(stopPanic{})), Stuck: true})
+	}
+}
+
+// awaitFirst waits for the first goroutine. After the run is stopped, it waits only for the given
+// time.
+func awaitFirst(r *run, result <-chan error, timeout time.Duration) (err error, stuck bool) {
+	select {
+	case err = <-result:
+		return err, false
+	case <-r.stopped():
+	}
+	t := time.NewTimer(timeout)
+	defer t.Stop()
+	select {
+	case err = <-result:
+		return err, false
+	case <-t.C:
+		return r.panicToError(stopPanic{}), true
+	}
+}
