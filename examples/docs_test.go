@@ -165,20 +165,20 @@ func withFreePorts(t *testing.T, script string) string {
 // needsOfPages has a shell command for each page that not every machine can run. If it fails, the shell
 // of the page ends with exitSkipped.
 var needsOfPages = map[string]string{
-	"methods.md":   allows + "program",
-	"objects.md":   allows + "program && command -v curl && command -v jq",
-	"incidents.md": allows + "program",
-	"messages.md":  allows + "program",
-	"types.md":     allows + "program",
-	"programs.md":  allows + "program",
-	"run.md":       runsCommands,
-	"jobs.md":      runsCommands,
-	"pipelines.md": runsCommands,
-	"workflows.md": runsCommands,
-	"faq.md":       runsCommands,
-	"parallel.md":  runsCommands,
-	"workers.md":   runsCommands + " && command -v python3",
-	"handlers.md":  "command -v curl",
+	"methods.md":         allows + "program",
+	"objects.md":         allows + "program && command -v curl && command -v jq",
+	"incidents.md":       allows + "program",
+	"messages.md":        allows + "program",
+	"types.md":           allows + "program",
+	"programs.md":        allows + "program",
+	"run.md":             runsCommands,
+	"reuse.md":           runsCommands,
+	"pipelines.md":       runsCommands,
+	"workflows.md":       runsCommands,
+	"troubleshooting.md": runsCommands,
+	"parallel.md":        runsCommands,
+	"ssh.md":             runsCommands + " && command -v python3",
+	"handlers.md":        "command -v curl",
 }
 
 const (
@@ -266,8 +266,8 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "objects", "run", "transactions", "backup", "security",
-		"workers", "handlers", "incidents", "loops", "faq", "troubleshooting",
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "reuse", "sharing", "programs", "methods", "objects", "run", "transactions", "backup", "security",
+		"ssh", "handlers", "incidents", "loops", "troubleshooting",
 		"messages", "types", "pipelines", "coming-from/workflows", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}

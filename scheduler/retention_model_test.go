@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// This file is a model of the promises in docs/reference/retention.md. It uses nothing of the scheduler.
+// This file is a model of the promises in docs/tasks.md#retention. It uses nothing of the scheduler.
 
 const (
 	day  = int64(24 * time.Hour)

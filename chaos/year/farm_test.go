@@ -18,7 +18,7 @@ import (
 	"farm/tasks"
 )
 
-// The usual and the least memory that docs/nodes.md gives a node, in bytes.
+// The usual and the least memory that docs/sizing.md gives a node, in bytes.
 const (
 	nodeMemory      = 1 << 30
 	leastNodeMemory = 512 << 20

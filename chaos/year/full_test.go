@@ -23,7 +23,7 @@ const (
 	mailQueue     = "mail"
 	campaignQueue = "campaign"
 	mailsPerPage  = 250
-	mailMemory    = 2100 // bytes in the account, as docs/nodes.md says
+	mailMemory    = 2100 // bytes in the account, as docs/sizing.md says
 	mailSlots     = 256
 
 	startStep    = 3 // all mails can start in this step

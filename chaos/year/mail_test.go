@@ -21,7 +21,7 @@ import (
 	"farm/tasks"
 )
 
-// TestDeadMailWorker runs the example of docs/nodes.md. Only the deposits may stop, because they
+// TestDeadMailWorker runs the example of docs/sizing.md. Only the deposits may stop, because they
 // send mails. All other work must go on without a refusal.
 func TestDeadMailWorker(t *testing.T) {
 	tier.Nightly(t)

@@ -32,7 +32,7 @@ var limitTables = []struct {
 		{"a variable, or several that share memory, encoded: 512 MiB of data with its types", "internal/namespace.DefaultMaxValue", "bytes"},
 		{"pointers, slices and maps in a value that farm converts to another type", "internal/value.DefaultMaxNodes", "number"},
 		{"changes of one task, encoded", "scheduler.MaxDeltaBytes", "bytes"},
-		{"namespaces, as far as they fit into the [memory of the nodes](../nodes.md#memory)", "scheduler.MaxNamespaces", "number"},
+		{"namespaces, as far as they fit into the [memory of the nodes](../sizing.md#nodes)", "scheduler.MaxNamespaces", "number"},
 		{"versions to which a namespace can be restored", "scheduler.HistoryVersions", "number"},
 		{"memory of a cell, without `--memory`", "internal/worker.DefaultMemoryBytes", "bytes"},
 		{"time of one attempt, without `--timeout`; a command has no limit", "internal/worker.DefaultTimeout", "time"},
@@ -60,8 +60,6 @@ var limitTables = []struct {
 		{"time until a delay or deadline ends", "scheduler.maxHorizon", "time"},
 		{"timeout and expected duration of an attempt", "scheduler.MaxAhead", "time"},
 		{"lost workers that a task survives without `--fail-after-losses`; the next loss parks it", "scheduler.MaxLosses", "number"},
-		{"attempts in a row that stopping workers return without a checkpoint, before the task is a problem", "scheduler.circlingInVain", "number"},
-		{"the same with checkpoints", "scheduler.circlingAtAll", "number"},
 		{"tasks that one task waits for", "scheduler.MaxAfter", "number"},
 		{"their results that a cell gets, together", "replica/internal/leases.MaxDependencyBytes", "bytes"},
 		{"tasks that one request cancels, retries or removes", "replica/apiconv.MaxChanged", "number"},
@@ -83,7 +81,6 @@ var limitTables = []struct {
 		{"time after which it can save one more", "scheduler.CheckpointInterval", "time"},
 		{"checkpoints in the farm", "scheduler.MaxCheckpoints", "number"},
 		{"their size together", "scheduler.MaxTotalCheckpointBytes", "bytes"},
-		{"checkpoints that the farm saves or loads in a second; further ones wait", "replica/internal/dispatch.CheckpointRate", "bytes"},
 	}},
 	{"Transactions", []limit{
 		{"namespaces that one task imports", "scheduler.MaxImports", "number"},
@@ -95,12 +92,11 @@ var limitTables = []struct {
 	}},
 	{"Results and retention", []limit{
 		{"output that a waiting client receives, for standard output and for standard error", "internal/worker.maxWaiterOutput", "bytes"},
-		{"value and output in the record of a task; farm stores larger values in chunks", "internal/worker/internal/outcome.MaxBytes", "bytes"},
-		{"finished tasks of one [class](retention.md), such as the failed tasks of a queue", "scheduler.MaxFinished", "number"},
+		{"finished tasks of one [class](../tasks.md#retention), such as the failed tasks of a queue", "scheduler.MaxFinished", "number"},
 		{"size of the finished tasks of one class", "scheduler.MaxFinishedBytes", "bytes"},
 		{"failed tasks of all queues", "scheduler.MaxFailed", "number"},
 		{"size of the failed tasks of all queues", "scheduler.MaxFailedBytes", "bytes"},
-		{"[kept failures](retention.md#kept-failures) of one destination", "scheduler.MaxKeptFailures", "number"},
+		{"[kept failures](../tasks.md#kept-failures) of one destination", "scheduler.MaxKeptFailures", "number"},
 		{"size of the kept failures of one destination", "scheduler.MaxKeptFailureBytes", "bytes"},
 		{"finished tasks with `--keep` from which farm refuses further ones", "scheduler.MaxWithKeep", "number"},
 		{"size of these tasks", "scheduler.MaxWithKeepBytes", "bytes"},
@@ -122,7 +118,6 @@ var limitTables = []struct {
 		{"greatest value of `-j`", "scheduler.MaxJobConcurrency", "number"},
 		{"failed inputs at which the farm itself stops a job", "scheduler.MaxStopAfter", "number"},
 		{"remembered keys of HTTP requests that cancel, retry or remove", "scheduler.MaxReceipts", "number"},
-		{"failed or lost concurrent attempts after which a task gets no further second attempt", "scheduler.maxMishaps", "number"},
 		{"slots that `-j` gives a local farm", "cmd/farm/internal/cli/connect.maxLeastSlots", "number"},
 		{"shortest time of `farm dev --kill-every`", "cmd/farm/internal/cli/dev.minKillEvery", "time"},
 		{"longest time of `farm dev --kill-every`", "cmd/farm/internal/cli/dev.maxKillEvery", "time"},
@@ -153,7 +148,6 @@ var limitTables = []struct {
 		{"name of one of them, with its folders", "internal/chunk/bundle.MaxNameBytes", "bytes"},
 		{"all their names together", "internal/chunk/bundle.MaxIndexBytes", "bytes"},
 		{"inputs of a job with input files", "tasks.MaxFileInputs", "number"},
-		{"uploads that no task uses yet; further ones wait", "scheduler.maxLargeUploadBytes", "bytes"},
 		{"programs and shared files that the farm keeps after their last use", "scheduler.maxSpareBytes", "bytes"},
 		{"time for which it keeps them", "scheduler.spareTime", "time"},
 		{"default of what one call writes into its folder", "internal/worker/internal/workdir.DefaultFolderBytes", "bytes"},
@@ -168,20 +162,14 @@ var limitTables = []struct {
 	{"Processes of programs and commands", []limit{
 		{"threads of a program, besides two for each processor", "internal/sandbox.MaxThreads", "number"},
 		{"its open files", "internal/sandbox.MaxOpenFiles", "number"},
-		{"open files at which its process is replaced", "internal/program/host.leakedDescriptor", "number"},
-		{"goroutines left by later calls at which it is replaced", "internal/program/host.maxLeakedGoroutines", "number"},
 		{"time for which a worker keeps an idle process of a program", "internal/worker/internal/program.IdleTime", "time"},
 		{"processes of a command", "internal/sandbox.MaxProcesses", "number"},
 		{"time for which an attempt waits for them after SIGKILL", "internal/sandbox.KillPatience", "time"},
-		{"files that the sandbox of a command keeps open, so that their rules last", "internal/sandbox/confine.MaxHeld", "number"},
 		{"one argument or variable of a command", "internal/command/argv.MaxArg", "bytes"},
 		{"its command line", "internal/command/argv.MaxBytes", "bytes"},
 		{"its variables", "internal/command/argv.MaxEnv", "bytes"},
 		{"time for which a worker gets no tasks of a job with `--here` whose folder it has not seen", "scheduler.unseenFor", "time"},
-		{"such jobs that the farm remembers for one worker", "scheduler.maxUnseen", "number"},
 		{"time between SIGTERM and SIGKILL", "internal/worker/internal/command.Grace", "time"},
-		{"time for which a worker waits for its own signal after the end of a command", "internal/worker/internal/runner.SignalWait", "time"},
-		{"ratio of the time of a successful command to that wait", "internal/worker/internal/runner.SuccessWaitDivisor", "number"},
 	}},
 	{"Methods and deployments", []limit{
 		{"arguments of one call of a method", "internal/program/protocol.MaxArguments", "bytes"},
@@ -203,24 +191,19 @@ var limitTables = []struct {
 		{"declarations", "internal/namespace.DefaultMaxDecls", "number"},
 		{"declarations and small values of a namespace, which are not in chunks", "scheduler.MaxWholeBytes", "bytes"},
 		{"changes of these by one task", "scheduler.MaxChangeBytes", "bytes"},
-		{"large values that a node reads at the same time (less on a small node); further ones wait", "replica.BulkBytes", "bytes"},
-		{"large reports that a worker holds until the leader answers", "internal/worker.DefaultUnsettledBytes", "bytes"},
 		{"JSON of a variable", "internal/value.DefaultMaxJSON", "bytes"},
 		{"JSON for `farm set`", "tasks.MaxSetBytes", "bytes"},
 		{"array of `farm scatter` in memory", "tasks.MaxArrayBytes", "bytes"},
 		{"replaced values that one version keeps, without values in chunks", "scheduler.MaxUndoBytes", "bytes"},
 		{"replaced values in chunks that all versions keep", "scheduler.MaxPastBytes", "bytes"},
-		{"causes of a [slow step](slow.md) that one attempt records", "internal/base/wire/changes.MaxWholes", "number"},
-		{"names and patterns in a [group](groups.md)", "internal/work/group.MaxNames", "number"},
-		{"names in a group that is only [read](groups.md#reading-a-group)", "internal/work/group.MaxRead", "number"},
+		{"names and patterns in a [group](../namespaces.md#groups)", "internal/work/group.MaxNames", "number"},
+		{"names in a group that is only [read](../namespaces.md#reading-a-group)", "internal/work/group.MaxRead", "number"},
 		{"time for the read of a group", "fsm/overlay.MaxHold", "time"},
 		{"patterns in a group that filters a list", "internal/work/group.MaxPatterns", "number"},
-		{"rounds of a [loop](steps.md#loops)", "scheduler.maxRounds", "number"},
+		{"rounds of a [loop](../loops.md#rounds)", "scheduler.maxRounds", "number"},
 		{"`--store-every`", "tasks.maxStoreEvery", "time"},
-		{"messages of all [rounds without tasks](steps.md#rounds-without-tasks) in the leader's memory; more become tasks", "replica/internal/leases.sprintMemory", "bytes"},
-		{"those that one worker sends to others at once", "replica/internal/leases.answerRoom", "bytes"},
-		{"those that the namespaces of one loop on the same worker send to each other at once", "internal/agent/attempts.maxLocalBytes", "bytes"},
-		{"messages of one such loop that are on their way at once", "replica/internal/leases.maxWaveLetters", "number"},
+		{"messages of all [rounds without tasks](../loops.md#rounds-without-tasks) in the leader's memory; more become tasks", "replica/internal/leases.sprintMemory", "bytes"},
+		{"messages of one loop in such rounds that are on their way at once", "replica/internal/leases.maxWaveLetters", "number"},
 		{"output that a loop keeps; the oldest goes first", "scheduler.maxJournalOutput", "bytes"},
 		{"values of a loop's rounds; further ones thin the series", "scheduler.maxPoints", "number"},
 		{"created files that a loop keeps; the oldest go first", "scheduler.maxJournalFileBytes", "bytes"},
@@ -230,7 +213,7 @@ var limitTables = []struct {
 		{"loops that run, have failed or are stopped", "scheduler.maxOpenLoops", "number"},
 		{"unfinished steps", "scheduler.maxOpenSteps", "number"},
 		{"records of finished steps, and separately of loops; the oldest go first", "scheduler.maxClosedStepBytes", "bytes"},
-		{"lasting [receipts](steps.md#limits-of-receipts) of a namespace", "scheduler.MaxLastingReceipts", "number"},
+		{"lasting [receipts](../loops.md#limits-of-receipts) of a namespace", "scheduler.MaxLastingReceipts", "number"},
 		{"its other receipts; the oldest go first", "scheduler.MaxPassingReceipts", "number"},
 		{"value and output in a receipt", "scheduler.MaxReceiptResult", "bytes"},
 		{"steps that can be undone", "scheduler.maxTrailSteps", "number"},
@@ -265,17 +248,13 @@ var limitTables = []struct {
 		{"slow or failed attempts that a node remembers, and as many others", "replica/taskindex.RecentAttempts", "number"},
 		{"wait of a request to the HTTP API", "cmd/farm/internal/httpapi.MaxWait", "time"},
 		{"tokens whose requests to it a node serves at the same time", "cmd/farm/internal/httpapi.MaxTokens", "number"},
-		{"variables and pages of results that it reads at the same time; further ones wait", "cmd/farm/internal/httpapi.MaxReaders", "number"},
 		{"archive that starts a job over HTTP", "replica/internal/web.MaxHTTPArchive", "bytes"},
 		{"file job.json in that archive", "cmd/farm/internal/httpapi.MaxStartBytes", "bytes"},
 		{"archives that a node receives at the same time, and archives, tables or arrays that it sends; further ones wait", "cmd/farm/internal/httpapi.MaxTransfers", "number"},
 		{"stored values in a table or array from `/v1/export`, and its rows as JSON", "cmd/farm/internal/httpapi.MaxExportBytes", "bytes"},
-		{"tasks and pages of lists that it reads at the same time; further ones wait", "cmd/farm/internal/httpapi.MaxLookups", "number"},
 		{"memory for the bodies of large requests to the HTTP API (less on a small node); further ones wait", "cmd/farm/internal/httpapi.MaxRequestMemory", "bytes"},
-		{"memory for the bodies of small requests (less on a small node)", "cmd/farm/internal/httpapi.MaxSmallRequestMemory", "bytes"},
 		{"wait of a request for its turn", "cmd/farm/internal/httpapi.MaxBudgetWait", "time"},
 		{"elements of the lists and objects in a request, apart from its inputs", "cmd/farm/internal/httpapi.MaxElements", "number"},
-		{"memory for the results of tasks on their way over HTTP (less on a small node); further ones wait", "cmd/farm/internal/httpapi.MaxResultMemory", "bytes"},
 		{"time in which a node hands the inputs of a job from HTTP to the farm", "cmd/farm/internal/httpapi.MaxStartTime", "time"},
 		{"tokens that are signed in at a node", "cmd/farm/internal/dashboard.MaxTokens", "number"},
 		{"browsers and links of one token", "cmd/farm/internal/dashboard.MaxLogins", "number"},
@@ -283,18 +262,12 @@ var limitTables = []struct {
 	{"Requests to a node", []limit{
 		{"requests with inputs or values on their way to the log; further requests wait", "replica/internal/route.MaxRequestBytes", "bytes"},
 		{"requests that wait for that room, with 4 MiB for each stream, and uploads of chunks (less on a small node); clients repeat further requests", "replica/internal/route.MaxWaitingRequestBytes", "bytes"},
-		{"inputs that a node keeps for full queues, or for the next leader; clients send further inputs again", "replica/internal/route.MaxKeptRequestBytes", "bytes"},
 		{"answers to reads over gRPC that their clients have not taken (less on a small node); clients repeat further reads", "replica/internal/route.MaxAnswerBytes", "bytes"},
-		{"lists, searches and large values that a node prepares at the same time; further ones wait", "replica/internal/service.MaxLongReads", "number"},
-		{"checks of the code of jobs that a leader makes at the same time; further ones wait", "replica/internal/service.MaxCodeChecks", "number"},
-		{"time of such a check, after which the job starts without it", "replica/internal/service.MaxCodeCheckTime", "time"},
+		{"time for the check of the code of a job, after which the job starts without it", "replica/internal/service.MaxCodeCheckTime", "time"},
 		{"description of the parameters of a function, above which Go and HTTP leave its inputs unchecked", "internal/tables/records.MaxEncodedType", "bytes"},
-		{"chunks on their way to tokens that may only read; further ones wait", "replica/internal/route.MaxReaderChunkBytes", "bytes"},
-		{"gRPC streams of such tokens at a node", "replica/internal/route.MaxReaderStreams", "number"},
+		{"gRPC streams at a node of tokens that may only read", "replica/internal/route.MaxReaderStreams", "number"},
 		{"open calls in those streams; a large call counts once more for each KiB", "replica/internal/route.MaxReaderCalls", "number"},
 		{"memory for those streams and their incoming messages; the node closes a connection that sends more, and its client connects again", "replica/internal/route.MaxReaderIncomingBytes", "bytes"},
-		{"estimated memory for those messages after decoding; further ones wait", "replica/internal/route.MaxReaderDecodedBytes", "bytes"},
-		{"metadata of one of those streams", "replica/internal/route.MaxReaderMetadata", "bytes"},
 		{"estimated memory for the elements of one gRPC message of calls", "replica/internal/route.MaxDecodedBytes", "bytes"},
 	}},
 	{"Jupyter", []limit{
@@ -318,7 +291,6 @@ var limitTables = []struct {
 	{"Workers and nodes", []limit{
 		{"file with the settings of a node", "cmd/farm/internal/cli/node.maxSettingsBytes", "bytes"},
 		{"stack of a goroutine in a cell", "internal/worker.DefaultStackBytes", "bytes"},
-		{"names of drained or stopped workers that farm remembers", "scheduler.maxOrders", "number"},
 		{"slots of a worker", "scheduler.MaxSlots", "number"},
 		{"labels of a worker machine", "cmd/farm/internal/cli/node.maxWorkerLabels", "number"},
 		{"longest lifetime and idle time of a worker machine", "cmd/farm/internal/cli/node.maxWorkerTime", "time"},
@@ -336,16 +308,12 @@ var limitTables = []struct {
 		{"allocations of `--slurm`", "cmd/farm/internal/remote/slurm.MaxAllocations", "number"},
 		{"options of `--slurm`", "cmd/farm/internal/remote/slurm.maxOptionBytes", "bytes"},
 		{"shortened allocations that one input can outlast", "cmd/farm/internal/remote/slurm.maxShortAllocations", "number"},
-		{"generations of useless allocations in a row", "cmd/farm/internal/remote/slurm.maxUselessRounds", "number"},
 		{"silence after which a worker gives up its allocation", "cmd/farm/internal/remote/tunnel.maxAllocationSilence", "time"},
 		{"time for which the token of `--ssh` stays valid without a renewal", "scheduler.RenewedLifetime", "time"},
 		{"handlers of a worker", "tasks.MaxHandlers", "number"},
-		{"silence after which a worker loses its short attempts", "replica.LeaseTime", "time"},
-		{"workers beyond which that time grows", "internal/agent/leaderstream.FewWorkers", "number"},
-		{"greatest factor by which it grows", "internal/agent/leaderstream.MaxPace", "number"},
+		{"silence after which a worker loses its short attempts; longer in a [large farm](../workers.md#heartbeats)", "replica.LeaseTime", "time"},
 		{"wait for a long attempt of a silent worker, by default", "scheduler.DefaultPatience", "time"},
 		{"greatest patience of a worker", "scheduler.MaxPatience", "time"},
-		{"time that a node holds a call while there is no leader", "replica.HoldTime", "time"},
 		{"connections to the API of a node; fewer with a low limit of open files", "replica.MaxConnections", "number"},
 		{"workers that a node relays to the leader, or a 32nd of the limit of open files", "internal/base/process/openfiles.MaxRelays", "number"},
 		{"state of a farm", "fsm.MaxStateBytes", "bytes"},
@@ -356,11 +324,11 @@ var limitTables = []struct {
 func TestLimitsPage(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("# Limits\n\n<!-- Generated by go generate ./cmd/farm from the constants in the source. -->\n\n" +
-		"farm refuses a request that exceeds a limit, and the error names the limit. Each limit is a constant of the named\n" +
-		"package. The first table has the limits that ordinary work meets.\n")
+		"farm refuses a request that exceeds a limit, and the error names the limit. " +
+		"The first table has the limits that ordinary work meets.\n")
 	source := constants{}
 	for _, table := range limitTables {
-		fmt.Fprintf(&b, "\n## %s\n\n| | limit | constant |\n|---|---|---|\n", table.title)
+		fmt.Fprintf(&b, "\n## %s\n\n| | limit |\n|---|---|\n", table.title)
 		for _, l := range table.rows {
 			folder, name := path.Dir(l.where)+"/", path.Base(l.where)
 			pkg, name, _ := strings.Cut(name, ".")
@@ -369,7 +337,11 @@ func TestLimitsPage(t *testing.T) {
 				t.Errorf("%s: %v", l.where, err)
 				continue
 			}
-			fmt.Fprintf(&b, "| %s | %s | `%s` |\n", l.about, amountText(v, l.unit), l.where)
+			about := l.about
+			if (l.where == "tasks."+name || l.where == "backup."+name) && token.IsExported(name) {
+				about += " (`" + l.where + "`)" // programs can use this constant
+			}
+			fmt.Fprintf(&b, "| %s | %s |\n", about, amountText(v, l.unit))
 		}
 	}
 	golden(t, "../../../docs/reference/limits.md", b.String())

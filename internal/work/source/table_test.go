@@ -8,7 +8,7 @@ import (
 )
 
 func TestReferenceHasTheTable(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/sources.md")
+	page, err := os.ReadFile("../../../docs/tasks.md")
 	if err != nil {
 		t.Fatal(err)
 	}

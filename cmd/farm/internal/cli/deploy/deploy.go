@@ -55,7 +55,7 @@ func (a *actions) deployCommand() *cli.Command {
 			"With =TYPE, the namespaces run only the methods of that struct. Repeat --ns for a service with several types: its patterns switch and roll back together. " +
 			"A pattern that includes the pattern of an earlier deployment of the package takes over its versions and timers.\n\n" +
 			"The program first runs once on a worker, where it describes its fields and methods. farm refuses it if it cannot read all state " +
-			"that earlier versions may have stored, cannot take a call that waits, or introduces a wrong result, as a shifted list with iota does (docs/reference/deployments.md). " +
+			"that earlier versions may have stored, cannot take a call that waits, or introduces a wrong result, as a shifted list with iota does (docs/types.md). " +
 			"A version has only the settings of its own flags, so farm also refuses a forgotten --arg, --file, --use or --tags. Deploying the same program and settings again changes nothing.",
 		Flags: cmdline.ClientFlags(o.flags()...),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
