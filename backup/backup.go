@@ -20,7 +20,7 @@ import (
 	"farm/fsm"
 	"farm/internal/base/disk/atomicfile"
 	"farm/replica"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -118,7 +118,7 @@ func pack(w io.Writer, from io.Reader, keys []AgeKey) (*Description, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !scheduler.ValidName(h.Cluster) { // it becomes part of file names
+	if !record.ValidName(h.Cluster) { // it becomes part of file names
 		return nil, fmt.Errorf("%w: %.100q is not the ID of a farm", ErrDamaged, h.Cluster)
 	}
 	endEncryption := func() error { return nil }

@@ -20,6 +20,8 @@ import (
 	"farm/internal/work/warning/caution"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 	"farm/tasks"
 )
 
@@ -156,14 +158,14 @@ func readNamespace(ctx context.Context, r io.Reader, name string, keys []AgeKey)
 // read fills in all but the bytes of the chunks, if the state has the namespace.
 func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 	content := s.AfterRounds([]string{n.name}, s.Membership)
-	record := content.Namespace(n.name)
-	if record == nil || !record.Exists() {
+	entry := content.Namespace(n.name)
+	if entry == nil || !entry.Exists() {
 		return
 	}
-	n.Version = record.Version
+	n.Version = entry.Version
 	content.Items(n.name, 0, func(key string, value []byte, _ uint64) { n.Items[key] = value })
 	if receipts := s.Ledgers().Export(n.name); receipts != nil {
-		n.Items[scheduler.ReceiptsItem] = receipts
+		n.Items[record.ReceiptsItem] = receipts
 	}
 	for _, t := range slices.Concat(unrepaired(s, n.name), s.Live(n.name, "", math.MaxInt)) {
 		timer, returns := t.ForRestore(s.Shift)
@@ -178,14 +180,14 @@ func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 		}
 	}
 	slices.SortStableFunc(n.timers, func(a, b *api.RestoredTimer) int { return cmp.Compare(a.Task.At, b.Task.At) })
-	n.requests = kinds.RequestList(s.OpenRequests(n.name, func(*scheduler.TaskRecord) bool { return true }))
+	n.requests = kinds.RequestList(s.OpenRequests(n.name, func(*record.Task) bool { return true }))
 	remarkOnLoop(ctx, s, n.name)
 }
 
 // unrepaired returns the failed tasks that the present content of a namespace can still get by a retry, the oldest first.
-func unrepaired(s *scheduler.State, name string) (list []*scheduler.TaskRecord) {
-	_, _ = s.FinishedFrom("", math.MaxInt, func(t *scheduler.TaskRecord) bool { // the empty position is always valid
-		if t.Namespace != name || t.State != scheduler.Failed {
+func unrepaired(s *scheduler.State, name string) (list []*record.Task) {
+	_, _ = s.FinishedFrom("", math.MaxInt, func(t *record.Task) bool { // the empty position is always valid
+		if t.Namespace != name || t.State != record.Failed {
 			return true
 		}
 		codes, refusal := s.Cautions(t, s.Now())
@@ -207,7 +209,7 @@ func (n *savedNamespace) chooseTimers(ctx context.Context, c *tasks.Client, choi
 	switch {
 	case err != nil:
 		return nil, err
-	case len(n.timers) > 0 && status.Level < scheduler.RestoredTimers:
+	case len(n.timers) > 0 && status.Level < since.RestoredTimers:
 		const text = "in the backup, %s has %s; the farm can restore timers when all its nodes are upgraded"
 		return nil, withoutTimers(fmt.Sprintf(text, n.name, timerList(n.timers)))
 	}

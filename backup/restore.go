@@ -20,6 +20,7 @@ import (
 	"farm/internal/work/warning"
 	"farm/replica"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -63,8 +64,8 @@ func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v 
 	v = &Inventory{}
 	c := replica.RestoreConfig{Data: dir, ID: o.NodeID, FailRunning: o.FailInterrupted, KeepTokens: o.KeepTokens}
 	c.Inspect = func(s *scheduler.State) bool {
-		v.Namespaces, v.Schedules, v.Tasks = len(s.Namespaces("", scheduler.MaxNamespaces)), len(s.Schedules()), tasks.TaskCounts(s.Counts())
-		hasLoop := slices.ContainsFunc(s.Loops(nil), func(x *scheduler.StepInfo) bool { return !x.State.Final() })
+		v.Namespaces, v.Schedules, v.Tasks = len(s.Namespaces("", record.MaxNamespaces)), len(s.Schedules()), tasks.TaskCounts(s.Counts())
+		hasLoop := slices.ContainsFunc(s.Loops(nil), func(x *record.StepInfo) bool { return !x.State.Final() })
 		hasWork := v.Tasks.Queued+v.Tasks.Running > 0 || v.Schedules > 0 || hasLoop
 		v.Paused = o.Paused || s.Paused() || hasWork
 		return v.Paused

@@ -24,6 +24,7 @@ import (
 	"farm/internal/work/problem"
 	"farm/replica"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -79,7 +80,7 @@ func (farm threeNodes) run(t *testing.T, use func(*tasks.Client)) {
 // recordedStart returns the number of the last start that a data folder knows as recorded, or 0.
 func recordedStart(dir string) uint64 {
 	var node struct {
-		Starts struct{ Recorded scheduler.Start }
+		Starts struct{ Recorded record.Start }
 	}
 	b, _ := os.ReadFile(filepath.Join(dir, "node.json"))
 	json.Unmarshal(b, &node)
@@ -230,7 +231,7 @@ func testPanicInAFlush(t *testing.T, unflushed []string) {
 
 func testPanicInTheReplay(t *testing.T, unflushed, flushed []string) {
 	problem.ProvokeBug = func(_, command any) {
-		if c, ok := command.(*scheduler.Submit); ok && c.Namespace == "poison" {
+		if c, ok := command.(*record.Submit); ok && c.Namespace == "poison" {
 			panic("poisoned")
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"farm/fsm/overlay"
-	"farm/scheduler"
+	"farm/scheduler/since"
 )
 
 // bbolt writes a whole page again when one of its records changes, and a page has at least two records
@@ -14,8 +14,8 @@ import (
 // neighbours, in memory and on disk. A large chunk is therefore stored apart: in a bucket of its own, which
 // has the key of the record. Earlier releases cannot read this.
 const (
-	apartLevel = scheduler.StatedKinds // feature level from which chunks are stored apart
-	apartBytes = 16 << 10              // least size of such a chunk
+	apartLevel = since.StatedKinds // feature level from which chunks are stored apart
+	apartBytes = 16 << 10          // least size of such a chunk
 )
 
 // The beginnings of the keys of the bodies and earlier outcomes of tasks, which are stored like chunks.

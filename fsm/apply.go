@@ -6,20 +6,21 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Response is raft's response to a command entry.
 type Response struct {
-	Results []scheduler.Result // one for each command
+	Results []record.Result // one for each command
 }
 
 // Applied describes an applied command entry to MachineOptions.OnApply.
 type Applied struct {
 	Index, Term uint64
 	State       *scheduler.State
-	Commands    []scheduler.Command
-	Results     []scheduler.Result
-	Effects     []scheduler.Effect // valid until OnApply returns
+	Commands    []record.Command
+	Results     []record.Result
+	Effects     []record.Effect // valid until OnApply returns
 }
 
 // EntryError is the panic value if a committed entry cannot be applied, and MachineOptions.Fatal has
@@ -100,7 +101,7 @@ func (m *Machine) applyCommands(l *raft.Log) *Response {
 // If the scheduler panics, step stops the machine. Every replica has the same bug at the same
 // entry. To answer the command with an error and continue would keep a half-finished change on all
 // replicas, so the process ends before any part of the entry reaches the disk or a client.
-func (m *Machine) step(index uint64, now int64, cmds []scheduler.Command) []scheduler.Result {
+func (m *Machine) step(index uint64, now int64, cmds []record.Command) []record.Result {
 	at := atClock
 	defer func() {
 		if p := recover(); p != nil {
@@ -109,7 +110,7 @@ func (m *Machine) step(index uint64, now int64, cmds []scheduler.Command) []sche
 	}()
 	m.state.Advance(now)
 	m.provoke(nil)
-	results := make([]scheduler.Result, len(cmds))
+	results := make([]record.Result, len(cmds))
 	for at = range cmds {
 		results[at] = m.state.Step(cmds[at])
 		m.provoke(cmds[at])

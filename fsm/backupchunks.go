@@ -12,7 +12,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
-	"farm/scheduler"
+	"farm/scheduler/since"
 )
 
 // If a state has chunks in files, the snapshot in its backup continues with:
@@ -103,7 +103,7 @@ func (r *sumReader) Read(p []byte) (int, error) {
 
 // restoreBackup loads the snapshot of a backup, and stores the chunks that follow it.
 func (m *Machine) restoreBackup(h *BackupHeader, r io.Reader) error {
-	if h.Level < scheduler.ChunkFiles {
+	if h.Level < since.ChunkFiles {
 		return m.Restore(io.NopCloser(r))
 	}
 	var seen bytes.Buffer

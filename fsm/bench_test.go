@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // BenchmarkApply measures the submission and completion of a task for different numbers of
@@ -17,7 +18,7 @@ func BenchmarkApply(b *testing.B) {
 	for _, c := range []struct{ commands, inFlight int }{{1, 1}, {16, 1}, {128, 1}, {1024, 1}, {1024, 4096}} {
 		b.Run(fmt.Sprint(c.commands, "_commands_", c.inFlight, "_in_flight"), func(b *testing.B) {
 			m := mustOpen(b, MachineOptions{Dir: b.TempDir()})
-			m.ApplyBatch(command(1, &scheduler.FoundCluster{Cluster: "c"}, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: scheduler.MaxSlots, Has: []string{need}}))
+			m.ApplyBatch(command(1, &record.FoundCluster{Cluster: "c"}, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: record.MaxSlots, Has: []string{need}}))
 			logs := submitAndComplete(2, b.N, c.commands, c.inFlight)
 			b.ReportAllocs()
 			b.ResetTimer()
@@ -47,15 +48,15 @@ func processTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-const need = scheduler.NeedHandler + "h"
+const need = record.NeedHandler + "h"
 
 // submitAndComplete returns entries of size commands each. They submit tasks for a handler and
 // complete them. Each task is completed when inFlight tasks, counted from its own submission, have
 // been submitted.
 func submitAndComplete(index uint64, tasks, size, inFlight int) (logs []*raft.Log) {
 	body, outcome := make([]byte, 100), make([]byte, 50)
-	var cmds []scheduler.Command
-	add := func(c scheduler.Command) {
+	var cmds []record.Command
+	add := func(c record.Command) {
 		cmds = append(cmds, c)
 		if len(cmds) == size {
 			logs = append(logs, command(index, cmds...)...)
@@ -66,10 +67,10 @@ func submitAndComplete(index uint64, tasks, size, inFlight int) (logs []*raft.Lo
 	name := func(i int) string { return fmt.Sprintf("01k9q2x7-task-%013d", i) } // as long as the IDs of real clients, and ascending like them
 	for i := range tasks + inFlight - 1 {
 		if i < tasks {
-			add(&scheduler.Submit{ID: name(i), Kind: scheduler.Run, Body: body, Options: &scheduler.TaskOptions{Needs: []string{need}}})
+			add(&record.Submit{ID: name(i), Kind: record.Run, Body: body, Options: &record.TaskOptions{Needs: []string{need}}})
 		}
 		if done := i - inFlight + 1; done >= 0 {
-			add(&scheduler.Complete{Task: name(done), Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, Outcome: outcome, Duration: 1e6})
+			add(&record.Complete{Task: name(done), Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, Outcome: outcome, Duration: 1e6})
 		}
 	}
 	if len(cmds) > 0 {

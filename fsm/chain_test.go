@@ -9,18 +9,18 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/chunk"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Releases hash whole entries, so a node must do the same until the level excludes them.
 func TestChainLeavesOutChunksFromItsLevel(t *testing.T) {
 	one, two := bytes.Repeat([]byte("one"), 500), bytes.Repeat([]byte("two"), 500)
-	entry := EncodeEntry(2, []scheduler.Command{&scheduler.Upload{Hash: chunk.HashOf(one), Bytes: one}, &scheduler.Tick{},
-		&scheduler.Upload{}, &scheduler.Upload{Owner: "w", Hash: chunk.HashOf(two), Bytes: two}})
+	entry := EncodeEntry(2, []record.Command{&record.Upload{Hash: chunk.HashOf(one), Bytes: one}, &record.Tick{},
+		&record.Upload{}, &record.Upload{Owner: "w", Hash: chunk.HashOf(two), Bytes: two}})
 	short := bytes.Replace(bytes.Replace(entry, one, nil, 1), two, nil, 1)
 	for level, hashed := range map[uint64][]byte{shortChainLevel - 1: entry, shortChainLevel: short} {
 		m := mustOpen(t, MachineOptions{Dir: t.TempDir()})
-		m.Apply(&raft.Log{Index: 1, Term: 1, Data: EncodeEntry(1, []scheduler.Command{&scheduler.RaiseLevel{Level: level}})})
+		m.Apply(&raft.Log{Index: 1, Term: 1, Data: EncodeEntry(1, []record.Command{&record.RaiseLevel{Level: level}})})
 		_, before := m.Chain()
 		m.Apply(&raft.Log{Index: 2, Term: 1, Data: entry})
 		if _, got := m.Chain(); got != sha256.Sum256(slices.Concat(before[:], []byte{2}, hashed)) {

@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/chunk"
-	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // A file is in use while the state has its chunk, in memory or on disk, and while a pin or a backup reads that state.
@@ -16,15 +17,15 @@ func TestUnusedChunkFiles(t *testing.T) {
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, m)
 	index := uint64(0)
-	apply := func(now int64, commands ...scheduler.Command) {
+	apply := func(now int64, commands ...record.Command) {
 		index++
 		m.Apply(&raft.Log{Index: index, Term: 1, Data: EncodeEntry(now, commands)})
 	}
-	commands := []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.ChunkFiles}, &scheduler.FenceUploads{Below: 5}}
+	commands := []record.Command{&record.RaiseLevel{Level: since.ChunkFiles}, &record.FenceUploads{Below: 5}}
 	var hashes []chunk.Hash
 	for i := range 2*chunkFilesPerPage + 1 {
 		hashes = append(hashes, chunk.Hash{byte(i >> 8), byte(i)})
-		commands = append(commands, &scheduler.Upload{Hash: hashes[i], FileBytes: 10, Ticket: 5})
+		commands = append(commands, &record.Upload{Hash: hashes[i], FileBytes: 10, Ticket: 5})
 	}
 	wantUnused := func(when string, want int) {
 		t.Helper()
@@ -67,8 +68,8 @@ func TestUnusedChunkFiles(t *testing.T) {
 		apply(expiry, commands...)
 		mustHash(t, m)
 		release := keep()
-		expiry += scheduler.UploadLease
-		apply(expiry, &scheduler.Tick{})
+		expiry += record.UploadLease
+		apply(expiry, &record.Tick{})
 		if name != "the disk" {
 			mustHash(t, m)
 		}

@@ -16,7 +16,7 @@ import (
 	"farm/fsm/overlay"
 	"farm/internal/chunk"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // chunkRig is a machine that gets random chunks.
@@ -27,19 +27,19 @@ type chunkRig struct {
 
 func newChunkRig(t *testing.T, level uint64, flushEvery time.Duration) chunkRig {
 	r := chunkRig{mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: flushEvery}), rand.NewChaCha8([32]byte{})}
-	r.Apply(r.entry(&scheduler.RaiseLevel{Level: level}))
+	r.Apply(r.entry(&record.RaiseLevel{Level: level}))
 	return r
 }
 
-func (r chunkRig) entry(cmds ...scheduler.Command) *raft.Log {
+func (r chunkRig) entry(cmds ...record.Command) *raft.Log {
 	return &raft.Log{Index: r.Applied() + 1, Term: 1, Data: EncodeEntry(1, cmds)}
 }
 
-func (r chunkRig) uploads(n, size int) (cmds []scheduler.Command) {
+func (r chunkRig) uploads(n, size int) (cmds []record.Command) {
 	for range n {
 		b := make([]byte, size)
 		_, _ = r.random.Read(b) // never fails
-		cmds = append(cmds, &scheduler.Upload{Hash: chunk.HashOf(b), Bytes: b})
+		cmds = append(cmds, &record.Upload{Hash: chunk.HashOf(b), Bytes: b})
 	}
 	return cmds
 }
@@ -55,7 +55,7 @@ func (r chunkRig) period(n int) {
 func TestBudgetOfLargeChunks(t *testing.T) {
 	tier.NoRace(t, "sync.Pool drops memory at random there")
 	const n = 2
-	r := newChunkRig(t, scheduler.NewestLevel, time.Hour)
+	r := newChunkRig(t, record.NewestLevel, time.Hour)
 	defer mustClose(t, r.Machine)
 	least := math.Inf(1) // other goroutines and empty pools only add
 	for range 12 {
@@ -147,11 +147,11 @@ func TestManyObjectsSkipFlushes(t *testing.T) {
 		submitted := 0
 		period := func(tasks int, flushes bool) {
 			t.Helper()
-			var cmds []scheduler.Command
+			var cmds []record.Command
 			for range tasks {
 				submitted++
 				id := "t" + strconv.Itoa(submitted) // a live task would get its record only in the flush
-				cmds = append(cmds, &scheduler.Submit{ID: id, Kind: scheduler.Run}, &scheduler.Cancel{ID: id})
+				cmds = append(cmds, &record.Submit{ID: id, Kind: record.Run}, &record.Cancel{ID: id})
 			}
 			r.Apply(r.entry(cmds...))
 			time.Sleep(defaultFlushEvery)
@@ -162,12 +162,12 @@ func TestManyObjectsSkipFlushes(t *testing.T) {
 			}
 		}
 		changeObjects := func() {
-			var cmds []scheduler.Command
+			var cmds []record.Command
 			for i := range busyRecords {
 				submitted++
 				id := "t" + strconv.Itoa(submitted)
-				patch := scheduler.Delta{Put: []scheduler.Item{{Key: "n", Value: []byte(id)}}}
-				cmds = append(cmds, &scheduler.Submit{ID: id, Namespace: "o" + strconv.Itoa(i), Kind: scheduler.Patch, Body: patch.Encode()})
+				patch := record.Delta{Put: []record.Item{{Key: "n", Value: []byte(id)}}}
+				cmds = append(cmds, &record.Submit{ID: id, Namespace: "o" + strconv.Itoa(i), Kind: record.Patch, Body: patch.Encode()})
 			}
 			r.Apply(r.entry(cmds...))
 		}

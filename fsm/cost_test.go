@@ -9,15 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // One batch of entries, as in the replay of a log, changes few bytes at first. bbolt's own figures show what the flushes write.
 func TestFlushIsBounded(t *testing.T) {
 	const limit, tasks, perEntry = 512 << 10, 2000, 5
 	id := func(i int) string { return fmt.Sprintf("%016x", uint64(i)*0x9e3779b97f4a7c15) }
-	submit := func(id string, bytes int) scheduler.Command {
-		return &scheduler.Submit{ID: id, Kind: scheduler.Run, Delay: int64(time.Hour), Body: make([]byte, bytes)}
+	submit := func(id string, bytes int) record.Command {
+		return &record.Submit{ID: id, Kind: record.Run, Delay: int64(time.Hour), Body: make([]byte, bytes)}
 	}
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, m)
@@ -31,16 +31,16 @@ func TestFlushIsBounded(t *testing.T) {
 	for _, step := range []struct {
 		name    string
 		count   int
-		command func(i int) scheduler.Command
+		command func(i int) record.Command
 	}{
-		{"new tasks", tasks, func(i int) scheduler.Command { return submit(id(i), 900) }},
-		{"ends of scattered tasks", 300, func(i int) scheduler.Command { return &scheduler.Cancel{ID: id(i)} }},
-		{"large tasks", 200, func(i int) scheduler.Command { return submit("large"+id(i), 10_000) }},
-		{"small tasks between large ones", 200, func(i int) scheduler.Command { return submit("large"+id(i)+"x", 1) }},
+		{"new tasks", tasks, func(i int) record.Command { return submit(id(i), 900) }},
+		{"ends of scattered tasks", 300, func(i int) record.Command { return &record.Cancel{ID: id(i)} }},
+		{"large tasks", 200, func(i int) record.Command { return submit("large"+id(i), 10_000) }},
+		{"small tasks between large ones", 200, func(i int) record.Command { return submit("large"+id(i)+"x", 1) }},
 	} {
 		var batch []*raft.Log
 		for first := 0; first < step.count; first += perEntry {
-			var commands []scheduler.Command
+			var commands []record.Command
 			for i := range perEntry {
 				commands = append(commands, step.command(first+i))
 			}

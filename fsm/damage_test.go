@@ -14,7 +14,7 @@ import (
 	"farm/internal/base/disk/boltfile"
 	"farm/internal/chunk"
 	"farm/internal/testutil/damage"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // damageCase is a small state file with all kinds of pages, and the entries that follow it.
@@ -33,7 +33,7 @@ func newDamageCase(t *testing.T) *damageCase {
 	large := bytes.Repeat([]byte("large"), apartBytes/4)
 	applyAndFlush(t, m, g.logs(24))
 	g.index++
-	upload := []scheduler.Command{&scheduler.RaiseLevel{Level: apartLevel}, &scheduler.Upload{Owner: "w0", Hash: chunk.HashOf(large), Bytes: large}}
+	upload := []record.Command{&record.RaiseLevel{Level: apartLevel}, &record.Upload{Owner: "w0", Hash: chunk.HashOf(large), Bytes: large}}
 	m.ApplyBatch([]*raft.Log{{Index: g.index, Term: 1 + g.index/10, Type: raft.LogCommand, Data: EncodeEntry(g.now, upload)}})
 	c := &damageCase{before: mustSnapshot(t, m), later: g.logs(24)}
 	c.file, c.structure = damage.ReadBolt(t, filepath.Join(dir, stateFile))

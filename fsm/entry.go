@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 
 	"farm/internal/base/wire"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The format of a log entry, which is the Data of a raft command entry:
@@ -16,7 +16,7 @@ import (
 //	byte 1     flags, 0 in this version
 //	varint     the leader's time, unix nanoseconds
 //	uvarint    number of commands
-//	           the commands, encoded by scheduler.Command.AppendTo
+//	           the commands, encoded by record.Command.AppendTo
 //	4 bytes    CRC32C of all preceding bytes, little endian
 const (
 	entryVersion = 1
@@ -48,7 +48,7 @@ func NewEntry(now int64, n int, body []byte) []byte {
 }
 
 // EncodeEntry encodes the commands and returns a log entry that contains them.
-func EncodeEntry(now int64, cmds []scheduler.Command) []byte {
+func EncodeEntry(now int64, cmds []record.Command) []byte {
 	var body []byte
 	for _, c := range cmds {
 		body = c.AppendTo(body)
@@ -59,7 +59,7 @@ func EncodeEntry(now int64, cmds []scheduler.Command) []byte {
 // DecodeEntry decodes a log entry. The byte slices of the commands share memory with b. The error
 // is ErrNewerFormat if this build does not know the version of the entry or of a command, else
 // ErrEntry.
-func DecodeEntry(b []byte) (now int64, cmds []scheduler.Command, err error) {
+func DecodeEntry(b []byte) (now int64, cmds []record.Command, err error) {
 	if len(b) < 2+crcBytes {
 		return 0, nil, fmt.Errorf("%w: %d bytes", ErrEntry, len(b))
 	}
@@ -78,9 +78,9 @@ func DecodeEntry(b []byte) (now int64, cmds []scheduler.Command, err error) {
 	}
 	now = r.Int()
 	n := r.Count()
-	cmds = make([]scheduler.Command, 0, n)
+	cmds = make([]record.Command, 0, n)
 	for range n {
-		c, err := scheduler.DecodeCommand(r)
+		c, err := record.DecodeCommand(r)
 		if err != nil {
 			return 0, nil, entryError(len(cmds), err)
 		}
@@ -93,7 +93,7 @@ func DecodeEntry(b []byte) (now int64, cmds []scheduler.Command, err error) {
 }
 
 func entryError(n int, err error) error {
-	var v *scheduler.VersionError
+	var v *record.VersionError
 	if errors.As(err, &v) {
 		return fmt.Errorf("command %d: %w: %w", n, ErrNewerFormat, err)
 	}

@@ -19,13 +19,14 @@ import (
 	"farm/internal/testutil/seeds"
 	"farm/internal/work/problem"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-func submit(id string, body string) *scheduler.Submit {
-	return &scheduler.Submit{ID: id, Kind: scheduler.Run, Body: []byte(body)}
+func submit(id string, body string) *record.Submit {
+	return &record.Submit{ID: id, Kind: record.Run, Body: []byte(body)}
 }
 
-func command(index uint64, cmds ...scheduler.Command) []*raft.Log {
+func command(index uint64, cmds ...record.Command) []*raft.Log {
 	return []*raft.Log{{Index: index, Term: 1, Type: raft.LogCommand, Data: EncodeEntry(int64(index), cmds)}}
 }
 
@@ -35,8 +36,8 @@ func writeMarkedState(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
-	m.ApplyBatch(command(1, submit("live", "LIVEBODY"), submit("gone", "GONEBODY"), &scheduler.Cancel{ID: "gone"},
-		submit("a", ""), &scheduler.Cancel{ID: "a"}, submit("z", ""), &scheduler.Cancel{ID: "z"})) // Open checks the first and the last
+	m.ApplyBatch(command(1, submit("live", "LIVEBODY"), submit("gone", "GONEBODY"), &record.Cancel{ID: "gone"},
+		submit("a", ""), &record.Cancel{ID: "a"}, submit("z", ""), &record.Cancel{ID: "z"})) // Open checks the first and the last
 	mustClose(t, m)
 	return dir
 }
@@ -105,7 +106,7 @@ func TestCorruptKey(t *testing.T) {
 	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 	ids := []string{"ant", "bee", "cat", "dog", "eel"}
 	for i, id := range ids {
-		m.ApplyBatch(command(uint64(i+1), submit("live-"+id, ""), submit("gone-"+id, ""), &scheduler.Cancel{ID: "gone-" + id}))
+		m.ApplyBatch(command(uint64(i+1), submit("live-"+id, ""), submit("gone-"+id, ""), &record.Cancel{ID: "gone-" + id}))
 	}
 	mustClose(t, m)
 	path := filepath.Join(dir, stateFile)
@@ -220,7 +221,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 		},
 		"level": func(tx *bbolt.Tx) error {
 			m := &meta{}
-			m.Level = scheduler.NewestLevel + 1
+			m.Level = record.NewestLevel + 1
 			return putMeta(tx, m)
 		},
 		"record": func(tx *bbolt.Tx) error {
@@ -355,7 +356,7 @@ func TestCommitHasTimeForItsPages(t *testing.T) {
 
 // A committed entry that cannot be decoded causes a panic that names the entry and the cause.
 func TestDamagedEntry(t *testing.T) {
-	good := EncodeEntry(5, []scheduler.Command{submit("a", "body"), &scheduler.Tick{}})
+	good := EncodeEntry(5, []record.Command{submit("a", "body"), &record.Tick{}})
 	resealed := func(fn func(b []byte) []byte) []byte {
 		b := fn(bytes.Clone(good[:len(good)-crcBytes]))
 		return seal("", b)

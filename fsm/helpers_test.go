@@ -16,6 +16,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const never = time.Hour // value of FlushEvery for tests that flush explicitly
@@ -128,7 +129,7 @@ func (g *traffic) logs(n int) (out []*raft.Log) {
 func (g *traffic) entry() []byte {
 	g.now += int64(g.rnd.IntN(int(time.Second)))
 	g.state.Advance(g.now)
-	cmds := make([]scheduler.Command, 1+g.rnd.IntN(8))
+	cmds := make([]record.Command, 1+g.rnd.IntN(8))
 	for i := range cmds {
 		cmds[i] = g.command()
 		g.state.Step(cmds[i])
@@ -152,14 +153,14 @@ func (g *traffic) bytes(max int) []byte {
 	return b
 }
 
-func (g *traffic) change() (c scheduler.Delta) {
+func (g *traffic) change() (c record.Delta) {
 	keys := []string{"a", "b", "c/d", "e", "\xff"}
 	for _, k := range keys {
 		switch g.rnd.IntN(4) {
 		case 0:
-			c.Put = append(c.Put, scheduler.Item{Key: k, Value: g.bytes(30)})
+			c.Put = append(c.Put, record.Item{Key: k, Value: g.bytes(30)})
 			if g.rnd.IntN(3) == 0 {
-				c.Put[len(c.Put)-1] = scheduler.Item{Key: k, Manifest: g.manifest()}
+				c.Put[len(c.Put)-1] = record.Item{Key: k, Manifest: g.manifest()}
 			}
 		case 1:
 			c.Delete = append(c.Delete, k)
@@ -180,51 +181,51 @@ func (g *traffic) manifest() *chunk.Manifest {
 	return m
 }
 
-func (g *traffic) command() scheduler.Command {
+func (g *traffic) command() record.Command {
 	if g.rnd.IntN(6) == 0 {
 		b := chunkContent(g.rnd.IntN(6))
-		return &scheduler.Upload{Owner: "w0", Hash: chunk.HashOf(b), Bytes: b}
+		return &record.Upload{Owner: "w0", Hash: chunk.HashOf(b), Bytes: b}
 	}
 	switch k := g.rnd.IntN(20); {
 	case k < 5:
-		return g.submit(scheduler.Run)
+		return g.submit(record.Run)
 	case k < 6:
-		x := g.submit(scheduler.Patch)
+		x := g.submit(record.Patch)
 		c := g.change()
 		x.Body = c.Encode()
 		if c.HasChunks() {
-			x.Kind = scheduler.PatchChunks
+			x.Kind = record.PatchChunks
 		}
 		return x
 	case k < 7 && g.rnd.IntN(4) == 0:
-		return g.submit(scheduler.Drop)
+		return g.submit(record.Drop)
 	case k < 7 && g.rnd.IntN(3) == 0:
-		x := g.submit(scheduler.Fork)
-		x.Body = scheduler.ForkBody(fmt.Sprint("n", g.rnd.IntN(4)))
+		x := g.submit(record.Fork)
+		x.Body = record.ForkBody(fmt.Sprint("n", g.rnd.IntN(4)))
 		return x
 	case k < 7:
-		x := g.submit(scheduler.Restore)
+		x := g.submit(record.Restore)
 		if n := g.state.Namespace(x.Namespace); n != nil {
-			x.Body = scheduler.RestoreBody(n.Version - min(n.Version, uint64(g.rnd.IntN(12))))
+			x.Body = record.RestoreBody(n.Version - min(n.Version, uint64(g.rnd.IntN(12))))
 		}
 		return x
 	case k < 8:
-		return &scheduler.Cancel{ID: fmt.Sprint("t", g.rnd.IntN(g.ids+1))}
+		return &record.Cancel{ID: fmt.Sprint("t", g.rnd.IntN(g.ids+1))}
 	case k < 10 || g.state.Worker("w0") == nil:
 		id, inc := g.worker(), uint64(g.rnd.IntN(4))
 		if g.rnd.IntN(3) == 0 {
-			return &scheduler.WorkerLost{Worker: id, Incarnation: inc, Guess: true, Cause: "test"}
+			return &record.WorkerLost{Worker: id, Incarnation: inc, Guess: true, Cause: "test"}
 		}
-		return &scheduler.WorkerUp{Worker: id, Incarnation: inc, Slots: 1 + g.rnd.Uint32N(4)}
+		return &record.WorkerUp{Worker: id, Incarnation: inc, Slots: 1 + g.rnd.Uint32N(4)}
 	case k < 11:
 		return g.job()
 	}
 	return g.complete()
 }
 
-func (g *traffic) submit(kind scheduler.Kind) *scheduler.Submit {
-	c := &scheduler.Submit{ID: g.id("t"), Kind: kind, Retries: g.rnd.Uint32N(2), Priority: int32(g.rnd.IntN(3)), Body: g.bytes(100)}
-	if kind != scheduler.Run || g.rnd.IntN(2) == 0 {
+func (g *traffic) submit(kind record.Kind) *record.Submit {
+	c := &record.Submit{ID: g.id("t"), Kind: kind, Retries: g.rnd.Uint32N(2), Priority: int32(g.rnd.IntN(3)), Body: g.bytes(100)}
+	if kind != record.Run || g.rnd.IntN(2) == 0 {
 		c.Namespace = fmt.Sprint("n", g.rnd.IntN(4))
 	}
 	if g.rnd.IntN(8) == 0 {
@@ -236,35 +237,35 @@ func (g *traffic) submit(kind scheduler.Kind) *scheduler.Submit {
 	return c
 }
 
-func (g *traffic) job() scheduler.Command {
+func (g *traffic) job() record.Command {
 	if g.rnd.IntN(2) == 0 {
-		return &scheduler.OpenJob{ID: "j1", Fold: "n1"}
+		return &record.OpenJob{ID: "j1", Fold: "n1"}
 	}
-	return &scheduler.CancelJob{ID: "j1"}
+	return &record.CancelJob{ID: "j1"}
 }
 
-func (g *traffic) complete() scheduler.Command {
+func (g *traffic) complete() record.Command {
 	id := g.worker()
 	tasks := g.state.Assigned(id)
 	if len(tasks) == 0 {
-		return &scheduler.Tick{}
+		return &record.Tick{}
 	}
 	x := tasks[g.rnd.IntN(len(tasks))]
-	c := &scheduler.Complete{Task: x.ID, Attempt: x.Attempt, Worker: id, Incarnation: x.Incarnation, Status: scheduler.Success,
+	c := &record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: id, Incarnation: x.Incarnation, Status: record.Success,
 		Outcome: g.bytes(200), Duration: int64(g.rnd.IntN(int(20 * time.Millisecond)))}
 	if n := g.state.Namespace(x.Namespace); n != nil {
 		c.Epoch, c.BaseVersion, c.Delta = n.Epoch, n.Version, g.change()
 	}
 	switch g.rnd.IntN(8) {
 	case 0:
-		c.Status, c.Cause, c.Delta = scheduler.Failure, "test", scheduler.Delta{}
+		c.Status, c.Cause, c.Delta = record.Failure, "test", record.Delta{}
 	case 1:
 		c.Attempt++
 	}
 	return c
 }
 
-// plainRecords is the simplest implementation of scheduler.Records.
+// plainRecords is the simplest implementation of record.Records.
 type plainRecords struct{ m map[string][]byte }
 
 func (r *plainRecords) Get(key string) []byte { return r.m[key] }

@@ -20,6 +20,7 @@ import (
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/work/problem"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -220,7 +221,7 @@ func loadState(st *store) (*overlay.Overlay, *scheduler.State, error) {
 
 // recordsError converts the error with which the scheduler has refused stored records.
 func recordsError(err error) error {
-	var newer *scheduler.VersionError
+	var newer *record.VersionError
 	var panicked *problem.BugError
 	switch {
 	case errors.As(err, &newer): // also as the value of a panic, which is no bug then

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // All reading methods can run at the same time as each other, as flushes, and as the application
@@ -130,16 +131,16 @@ func TestOnApply(t *testing.T) {
 	var seen []Applied
 	dir := t.TempDir()
 	o := MachineOptions{Dir: dir, FlushEvery: never, OnApply: func(a Applied) {
-		a.Effects = append([]scheduler.Effect(nil), a.Effects...)
+		a.Effects = append([]record.Effect(nil), a.Effects...)
 		seen = append(seen, a)
 	}}
 	m := mustOpen(t, o)
-	logs := append(command(3, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}, submit("a", "")), command(4, submit("a", ""))...)
+	logs := append(command(3, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}, submit("a", "")), command(4, submit("a", ""))...)
 	r := m.ApplyBatch(logs)
-	if len(seen) != 2 || seen[0].Index != 3 || seen[1].Index != 4 || len(seen[0].Effects) != 1 || seen[0].Effects[0].Kind != scheduler.Assigned || len(seen[1].Effects) != 0 {
+	if len(seen) != 2 || seen[0].Index != 3 || seen[1].Index != 4 || len(seen[0].Effects) != 1 || seen[0].Effects[0].Kind != record.Assigned || len(seen[1].Effects) != 0 {
 		t.Fatalf("seen %+v", seen)
 	}
-	if a, b := r[0].(*Response).Results, r[1].(*Response).Results; a[1].Code != scheduler.OK || b[0].Code != scheduler.Duplicate {
+	if a, b := r[0].(*Response).Results, r[1].(*Response).Results; a[1].Code != record.OK || b[0].Code != record.Duplicate {
 		t.Errorf("responses %v %v", a, b)
 	}
 	mustClose(t, m)
@@ -152,7 +153,7 @@ func TestOnApply(t *testing.T) {
 
 // NewEntry and EncodeEntry create the same entry.
 func TestNewEntry(t *testing.T) {
-	cmds := []scheduler.Command{submit("a", "x"), &scheduler.Cancel{ID: "a"}, &scheduler.Tick{}}
+	cmds := []record.Command{submit("a", "x"), &record.Cancel{ID: "a"}, &record.Tick{}}
 	var body []byte
 	for _, c := range cmds {
 		body = c.AppendTo(body)
@@ -162,7 +163,7 @@ func TestNewEntry(t *testing.T) {
 		t.Error("they differ")
 	}
 	now, got, err := DecodeEntry(b)
-	if err != nil || now != -5 || len(got) != 3 || got[0].(*scheduler.Submit).ID != "a" || got[1].(*scheduler.Cancel).ID != "a" {
+	if err != nil || now != -5 || len(got) != 3 || got[0].(*record.Submit).ID != "a" || got[1].(*record.Cancel).ID != "a" {
 		t.Errorf("decoded %d %v %v", now, got, err)
 	}
 }

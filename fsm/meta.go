@@ -7,7 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/base/wire"
-	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // position describes how far in the log a state is.
@@ -47,18 +48,18 @@ func (p *position) addEntry(index uint64, data, decided []byte) {
 }
 
 // shortChainLevel is the feature level from which the rolling hash leaves out the bytes of chunks.
-const shortChainLevel = scheduler.StatedKinds
+const shortChainLevel = since.StatedKinds
 
 // chainedBytes returns the part of an entry that the rolling hash covers in a state of the given level. cmds
 // must come from DecodeEntry. The rest still has the SHA-256 of each chunk and the checksum of the whole entry,
 // and the state hash covers the stored bytes.
-func chainedBytes(entry []byte, cmds []scheduler.Command, level uint64) []byte {
+func chainedBytes(entry []byte, cmds []record.Command, level uint64) []byte {
 	if level < shortChainLevel {
 		return entry
 	}
 	var kept []byte
 	for _, c := range cmds {
-		if u, ok := c.(*scheduler.Upload); ok && len(u.Bytes) > 0 {
+		if u, ok := c.(*record.Upload); ok && len(u.Bytes) > 0 {
 			at := 0
 			for &entry[at] != &u.Bytes[0] { // the chunk shares the memory of the entry
 				at++
@@ -83,7 +84,7 @@ func chainHash(last [sha256.Size]byte, index, data []byte) (next [sha256.Size]by
 
 // decisions appends an encoding of the scheduler's results and effects. If replicas diverge, it is
 // the first thing that differs.
-func decisions(b []byte, results []scheduler.Result, effects []scheduler.Effect) []byte {
+func decisions(b []byte, results []record.Result, effects []record.Effect) []byte {
 	for _, r := range results {
 		b = wire.AppendUint(append(b, byte(r.Code)), r.Order)
 	}
@@ -208,8 +209,8 @@ func readConfiguration(r *wire.Reader) (c raft.Configuration) {
 // checkLevel returns an error if this build does not support the feature level of a state. It
 // would compute a different state than the other replicas.
 func checkLevel(level uint64) error {
-	if level > scheduler.NewestLevel {
-		return fmt.Errorf("fsm: the farm has feature level %d, but this build supports only levels up to %d: %w", level, scheduler.NewestLevel, ErrNewerFormat)
+	if level > record.NewestLevel {
+		return fmt.Errorf("fsm: the farm has feature level %d, but this build supports only levels up to %d: %w", level, record.NewestLevel, ErrNewerFormat)
 	}
 	return nil
 }

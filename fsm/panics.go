@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/work/problem"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Two kinds of panic pass through the scheduler, and they need opposite remedies. If the file is
@@ -58,12 +59,12 @@ func catchPanics(during string, fn func() error) (err error) {
 const atClock = -1
 
 // describePosition names a command of an entry, or the clock, with the work that it concerns.
-func describePosition(s *scheduler.State, index uint64, cmds []scheduler.Command, at int) string {
+func describePosition(s *scheduler.State, index uint64, cmds []record.Command, at int) string {
 	if at == atClock {
 		return withWork(fmt.Sprintf("in log entry %d, while it advanced the clock", index), subject{task: s.DueTask}, s)
 	}
 	c := cmds[at]
-	if as, hasToken := c.(*scheduler.As); hasToken {
+	if as, hasToken := c.(*record.As); hasToken {
 		c = as.Command
 	}
 	name := reflect.Indirect(reflect.ValueOf(c)).Type().Name()
@@ -81,7 +82,7 @@ func withWork(position string, work subject, s *scheduler.State) string {
 }
 
 // provoke passes a point of an entry to the tests of bugs. c is nil outside a command.
-func (m *Machine) provoke(c scheduler.Command) {
+func (m *Machine) provoke(c record.Command) {
 	if problem.ProvokeBug != nil {
 		problem.ProvokeBug(m.state, c)
 	}
@@ -89,7 +90,7 @@ func (m *Machine) provoke(c scheduler.Command) {
 
 // stopInStep stops the machine after a recovered panic at a position of an entry. The caller must
 // hold mu. So the process ends before a reader or the flusher can see the half-applied entry.
-func (m *Machine) stopInStep(p any, index uint64, cmds []scheduler.Command, at int) {
+func (m *Machine) stopInStep(p any, index uint64, cmds []record.Command, at int) {
 	err := explainPanic(p, describePosition(m.state, index, cmds, at), index)
 	m.stopAt(&EntryError{Index: index, Command: max(at, 0), Cause: err, Stack: debug.Stack()}, err)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // After a panic, the operator must remove the work that has caused it, or the restored farm ends
@@ -19,109 +20,109 @@ type subject struct {
 }
 
 // subjectOf returns the names in a command.
-func subjectOf(command scheduler.Command) subject {
+func subjectOf(command record.Command) subject {
 	switch c := command.(type) {
-	case *scheduler.As:
+	case *record.As:
 		x := subjectOf(c.Command)
 		x.token = c.Token
 		return x
-	case *scheduler.Submit:
+	case *record.Submit:
 		return subject{task: c.ID, namespace: c.Namespace, job: c.Job, step: c.Step}
-	case *scheduler.Complete:
+	case *record.Complete:
 		return subject{task: c.Task, worker: c.Worker}
-	case *scheduler.SaveCheckpoint:
+	case *record.SaveCheckpoint:
 		return subject{task: c.Task, worker: c.Worker}
-	case *scheduler.Return:
+	case *record.Return:
 		if len(c.Attempts) == 1 {
 			return subject{task: c.Attempts[0].Task, worker: c.Worker}
 		}
 		return subject{worker: c.Worker}
-	case *scheduler.Replace:
+	case *record.Replace:
 		return subject{task: c.Task, job: c.Job}
-	case *scheduler.OpenStep:
+	case *record.OpenStep:
 		return subject{step: c.ID}
-	case *scheduler.ChangeStep:
+	case *record.ChangeStep:
 		return subject{step: c.ID}
-	case *scheduler.ReceiveFiles:
+	case *record.ReceiveFiles:
 		return subject{step: c.Loop}
-	case *scheduler.PutSchedule:
+	case *record.PutSchedule:
 		return subject{schedule: c.Name}
-	case *scheduler.ChangeSchedule:
+	case *record.ChangeSchedule:
 		return subject{schedule: c.Name}
-	case *scheduler.FireSchedule:
+	case *record.FireSchedule:
 		return subject{schedule: c.Name}
-	case *scheduler.Deploy:
+	case *record.Deploy:
 		return subject{deployment: c.Deployment.Pattern}
-	case *scheduler.RemoveDeployment:
+	case *record.RemoveDeployment:
 		return subject{deployment: c.Pattern}
-	case *scheduler.SetQueue:
+	case *record.SetQueue:
 		return subject{queue: c.Name}
 	}
 	return subject{task: taskOf(command), job: jobOf(command), worker: workerOf(command)}
 }
 
 // taskOf returns the task of a command that names nothing else, or "". jobOf and workerOf do the same.
-func taskOf(command scheduler.Command) string {
+func taskOf(command record.Command) string {
 	switch c := command.(type) {
-	case *scheduler.Cancel:
+	case *record.Cancel:
 		return c.ID
-	case *scheduler.Retry:
+	case *record.Retry:
 		return c.ID
-	case *scheduler.RemoveTask:
+	case *record.RemoveTask:
 		return c.ID
-	case *scheduler.PurgeTask:
+	case *record.PurgeTask:
 		return c.ID
-	case *scheduler.Detach:
+	case *record.Detach:
 		return c.ID
-	case *scheduler.Hear:
+	case *record.Hear:
 		return c.ID
 	}
 	return ""
 }
 
-func jobOf(command scheduler.Command) string {
+func jobOf(command record.Command) string {
 	switch c := command.(type) {
-	case *scheduler.OpenJob:
+	case *record.OpenJob:
 		return c.ID
-	case *scheduler.SealJob:
+	case *record.SealJob:
 		return c.ID
-	case *scheduler.CancelJob:
+	case *record.CancelJob:
 		return c.ID
-	case *scheduler.RemoveJob:
+	case *record.RemoveJob:
 		return c.ID
-	case *scheduler.AttendJob:
+	case *record.AttendJob:
 		return c.ID
-	case *scheduler.LimitJob:
+	case *record.LimitJob:
 		return c.ID
-	case *scheduler.LimitFailures:
+	case *record.LimitFailures:
 		return c.ID
-	case *scheduler.RaiseRetries:
+	case *record.RaiseRetries:
 		return c.ID
-	case *scheduler.SpeculateJob:
+	case *record.SpeculateJob:
 		return c.ID
 	}
 	return ""
 }
 
-func workerOf(command scheduler.Command) string {
+func workerOf(command record.Command) string {
 	switch c := command.(type) {
-	case *scheduler.WorkerUp:
+	case *record.WorkerUp:
 		return c.Worker
-	case *scheduler.WorkerLost:
+	case *record.WorkerLost:
 		return c.Worker
-	case *scheduler.WorkerSilent:
+	case *record.WorkerSilent:
 		return c.Worker
-	case *scheduler.WorkerHeard:
+	case *record.WorkerHeard:
 		return c.Worker
-	case *scheduler.WorkerSlots:
+	case *record.WorkerSlots:
 		return c.Worker
-	case *scheduler.WorkerHost:
+	case *record.WorkerHost:
 		return c.Worker
-	case *scheduler.WorkerOffers:
+	case *record.WorkerOffers:
 		return c.Worker
-	case *scheduler.DrainWorker:
+	case *record.DrainWorker:
 		return c.Worker
-	case *scheduler.OrderWorker:
+	case *record.OrderWorker:
 		return c.Worker
 	}
 	return ""
@@ -153,7 +154,7 @@ func (x *subject) complete(s *scheduler.State) {
 func (x *subject) String() string {
 	var parts []string
 	add := func(noun, name string) {
-		name = fmt.Sprintf("%.*s", scheduler.MaxIDBytes, name)
+		name = fmt.Sprintf("%.*s", record.MaxIDBytes, name)
 		if quoted := strconv.Quote(name); strings.Contains(name, " ") || quoted != `"`+name+`"` { // nothing has checked it yet
 			name = quoted
 		}

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/work/problem"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // wantBug checks that an error is a panic of the scheduler, and no damage.
@@ -57,7 +58,7 @@ func TestPanicInStep(t *testing.T) {
 					t.Errorf("panic %v", e)
 				}
 			}()
-			m.ApplyBatch(command(2, submit("half", ""), scheduler.WithToken("ann", &scheduler.Cancel{ID: "a"}), &scheduler.Tick{}))
+			m.ApplyBatch(command(2, submit("half", ""), record.WithToken("ann", &record.Cancel{ID: "a"}), &record.Tick{}))
 		}()
 		wantBug(t, fatal, 2, want)
 		if _, _, err := m.Hash(t.Context()); err == nil {
@@ -81,11 +82,11 @@ func TestPanicAtADeadlineNamesItsTask(t *testing.T) {
 	var fatal error
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(err error) { fatal = err }})
 	defer m.Close()
-	doomed := &scheduler.Submit{ID: "doomed", Namespace: "shop", Kind: scheduler.Run, Body: []byte("secret code")}
-	doomed.Options = &scheduler.TaskOptions{}
+	doomed := &record.Submit{ID: "doomed", Namespace: "shop", Kind: record.Run, Body: []byte("secret code")}
+	doomed.Options = &record.TaskOptions{}
 	doomed.Options.Within = 1
-	doomed.Options.Unique = &scheduler.UniqueKey{Key: "secret", While: scheduler.WhileRunning}
-	m.ApplyBatch(command(1, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, doomed))
+	doomed.Options.Unique = &record.UniqueKey{Key: "secret", While: record.WhileRunning}
+	m.ApplyBatch(command(1, &record.RaiseLevel{Level: record.NewestLevel}, doomed))
 	m.overlay.Put("gl/k secret", []byte{0}) // the failure of the task reads this record
 	defer func() {
 		_ = recover()
@@ -153,10 +154,10 @@ func TestRehearsal(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.ApplyBatch(command(1, submit("again", ""))) // the state has this entry
-	r.ApplyBatch(command(2, &scheduler.Cancel{ID: "live"}))
+	r.ApplyBatch(command(2, &record.Cancel{ID: "live"}))
 	r.ApplyBatch(command(3, submit("new", "")))
 	r.View(func(s *scheduler.State) {
-		if s.Task("again") != nil || s.Task("new") == nil || s.Task("live").State != scheduler.Cancelled {
+		if s.Task("again") != nil || s.Task("new") == nil || s.Task("live").State != record.Cancelled {
 			t.Error("the rehearsal does not continue the state")
 		}
 	})
@@ -172,18 +173,18 @@ func TestRehearsal(t *testing.T) {
 func TestPanicNamesTheWorkButNoData(t *testing.T) {
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir()})
 	defer mustClose(t, m)
-	m.ApplyBatch(command(1, &scheduler.Submit{ID: "invoice", Namespace: "shop", Kind: scheduler.Run}))
+	m.ApplyBatch(command(1, &record.Submit{ID: "invoice", Namespace: "shop", Kind: record.Run}))
 	secret := []byte("secret")
-	for want, c := range map[string]scheduler.Command{
-		"(Complete) for task invoice, namespace shop, worker w": &scheduler.Complete{Task: "invoice", Worker: "w", Cause: "secret", Outcome: secret},
-		`(Submit) for task "a\nb", job j, token ann`:            scheduler.WithToken("ann", &scheduler.Submit{ID: "a\nb", Job: "j", Body: secret}),
-		"(FireSchedule) for schedule meter":                     &scheduler.FireSchedule{Name: "meter"},
-		"(SealJob) for job j":                                   &scheduler.SealJob{ID: "j"},
-		"(OpenStep) for step heat":                              &scheduler.OpenStep{ID: "heat"},
-		"(KeepReceipt)":                                         &scheduler.KeepReceipt{Key: "secret", Note: "secret"},
+	for want, c := range map[string]record.Command{
+		"(Complete) for task invoice, namespace shop, worker w": &record.Complete{Task: "invoice", Worker: "w", Cause: "secret", Outcome: secret},
+		`(Submit) for task "a\nb", job j, token ann`:            record.WithToken("ann", &record.Submit{ID: "a\nb", Job: "j", Body: secret}),
+		"(FireSchedule) for schedule meter":                     &record.FireSchedule{Name: "meter"},
+		"(SealJob) for job j":                                   &record.SealJob{ID: "j"},
+		"(OpenStep) for step heat":                              &record.OpenStep{ID: "heat"},
+		"(KeepReceipt)":                                         &record.KeepReceipt{Key: "secret", Note: "secret"},
 	} {
 		m.View(func(s *scheduler.State) {
-			if got := describePosition(s, 2, []scheduler.Command{c}, 0); got != "in log entry 2, at command 1 of 1 "+want {
+			if got := describePosition(s, 2, []record.Command{c}, 0); got != "in log entry 2, at command 1 of 1 "+want {
 				t.Errorf("got %q, want the end %q", got, want)
 			}
 		})

@@ -11,13 +11,14 @@ import (
 	"farm/fsm/overlay"
 	"farm/internal/chunk"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // describeNamespaces returns the stamps and items of namespaces as text. part reads the chunks.
 func describeNamespaces(s *scheduler.State, names []string, part func(chunk.Hash) []byte) (text string) {
 	for _, name := range names {
 		text += fmt.Sprintln(s.Stamp(name))
-		s.StoredItems(name, 0, func(it scheduler.Item, version uint64) {
+		s.StoredItems(name, 0, func(it record.Item, version uint64) {
 			single, _, _ := s.Stored(name, it.Key)
 			text += fmt.Sprintf("%s %d %q %q\n", it.Key, version, it.Value, single.Value)
 			if it.Manifest != nil {
@@ -33,7 +34,7 @@ func TestPinsKeepTheirVersion(t *testing.T) {
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, m)
 	names, index := []string{"a", "b"}, uint64(0)
-	apply := func(commands ...scheduler.Command) {
+	apply := func(commands ...record.Command) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		index++
@@ -47,7 +48,7 @@ func TestPinsKeepTheirVersion(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want, held := map[uint64]string{}, map[uint64]string{}
 		for range 40 {
-			c := &scheduler.Submit{ID: fmt.Sprint("t", index), Namespace: rapid.SampledFrom(names).Draw(t, "namespace"), Kind: scheduler.Patch}
+			c := &record.Submit{ID: fmt.Sprint("t", index), Namespace: rapid.SampledFrom(names).Draw(t, "namespace"), Kind: record.Patch}
 			key, value := rapid.SampledFrom([]string{"x", "y", "z"}).Draw(t, "key"), fmt.Append(nil, index)
 			switch rapid.IntRange(-3, 5).Draw(t, "event") {
 			case -3, -2:
@@ -66,15 +67,15 @@ func TestPinsKeepTheirVersion(t *testing.T) {
 				m.View(func(s *scheduler.State) { want[at] = describeNamespaces(s, names, s.Part) })
 				continue
 			case 1:
-				c.Kind = scheduler.Drop
+				c.Kind = record.Drop
 			case 2:
-				c.Body = (&scheduler.Delta{Delete: []string{key}}).Encode()
+				c.Body = (&record.Delta{Delete: []string{key}}).Encode()
 			case 3:
 				parts := &chunk.Manifest{Size: uint64(len(value)), Chunks: []chunk.Hash{chunk.HashOf(value)}}
-				apply(&scheduler.Upload{Hash: parts.Chunks[0], Bytes: value})
-				c.Kind, c.Body = scheduler.PatchChunks, (&scheduler.Delta{Put: []scheduler.Item{{Key: key, Manifest: parts}}}).Encode()
+				apply(&record.Upload{Hash: parts.Chunks[0], Bytes: value})
+				c.Kind, c.Body = record.PatchChunks, (&record.Delta{Put: []record.Item{{Key: key, Manifest: parts}}}).Encode()
 			default:
-				c.Body = (&scheduler.Delta{Put: []scheduler.Item{{Key: key, Value: value}}}).Encode()
+				c.Body = (&record.Delta{Put: []record.Item{{Key: key, Value: value}}}).Encode()
 			}
 			apply(c)
 		}

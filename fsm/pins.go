@@ -3,6 +3,7 @@ package fsm
 import (
 	"farm/internal/chunk"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Pin keeps the namespaces of the current log index readable with Pinned, and returns that index.
@@ -42,7 +43,7 @@ func (m *Machine) Release(scan, index uint64) {
 }
 
 // Moment returns the moment of a log index, or nil unless a scan holds that index. Call it, and use its result, only inside View.
-func (m *Machine) Moment(index uint64) *scheduler.Moment { return m.overlay.Moment(index) }
+func (m *Machine) Moment(index uint64) *record.ScanMoment { return m.overlay.Moment(index) }
 
 // Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if the pin
 // has ended. Call it, and use its result, only inside View or MachineOptions.OnApply.

@@ -12,6 +12,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // node runs a machine with a real raft instance.
@@ -117,14 +118,14 @@ func (n *node) increment(from, to int) {
 	n.t.Helper()
 	var last raft.ApplyFuture
 	for i := from; i < to; i++ {
-		c := scheduler.Delta{Put: []scheduler.Item{{Key: "n", Value: fmt.Append(nil, i+1)}}}
-		last = n.raft.Apply(EncodeEntry(int64(i), []scheduler.Command{
-			&scheduler.Submit{ID: fmt.Sprint("i", i), Namespace: "n", Kind: scheduler.Patch, Body: c.Encode()}}), raftWait)
+		c := record.Delta{Put: []record.Item{{Key: "n", Value: fmt.Append(nil, i+1)}}}
+		last = n.raft.Apply(EncodeEntry(int64(i), []record.Command{
+			&record.Submit{ID: fmt.Sprint("i", i), Namespace: "n", Kind: record.Patch, Body: c.Encode()}}), raftWait)
 	}
 	if err := last.Error(); err != nil {
 		n.t.Fatal(err)
 	}
-	if r := last.Response().(*Response); len(r.Results) != 1 || r.Results[0].Code != scheduler.OK {
+	if r := last.Response().(*Response); len(r.Results) != 1 || r.Results[0].Code != record.OK {
 		n.t.Fatalf("response %+v", r)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // LoadBackup creates a state in dir from the snapshot of a backup, and checks its records. dir must
@@ -46,7 +47,7 @@ func checkBackup(ctx context.Context, s *scheduler.State, h *BackupHeader, index
 // Refound turns a machine from LoadBackup into the first state of a new farm, whose only member has
 // the given address. For raft that state is an installed snapshot of the first term, so it needs
 // no log. The state is on disk after Close.
-func (m *Machine) Refound(c *scheduler.Refounding, address string) error {
+func (m *Machine) Refound(c *record.Refounding, address string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	err := catchPanics("while it prepared the restored farm", func() error {

@@ -14,22 +14,22 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/testutil/diskreplay"
 	"farm/internal/testutil/seeds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // wastefulLogs returns two entries that leave free pages in the file if each is flushed, and then n
 // entries of traffic.
 func wastefulLogs(seed uint64, n int) []*raft.Log {
-	var uploads []scheduler.Command
+	var uploads []record.Command
 	for i := range 4 {
 		b := bytes.Repeat([]byte{byte(i)}, 128<<10)
-		uploads = append(uploads, &scheduler.Upload{Hash: chunk.HashOf(b), Bytes: b})
+		uploads = append(uploads, &record.Upload{Hash: chunk.HashOf(b), Bytes: b})
 	}
 	g := newTraffic(seed)
 	g.index = 2
 	return append([]*raft.Log{
 		{Index: 1, Term: 1, Data: EncodeEntry(1, uploads)},
-		{Index: 2, Term: 1, Data: EncodeEntry(1+scheduler.UploadLease, []scheduler.Command{&scheduler.Tick{}})},
+		{Index: 2, Term: 1, Data: EncodeEntry(1+record.UploadLease, []record.Command{&record.Tick{}})},
 	}, g.logs(n)...)
 }
 

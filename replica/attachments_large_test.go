@@ -13,7 +13,7 @@ import (
 	"farm/internal/chunk/bundle"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -47,7 +47,7 @@ func TestLargestBundles(t *testing.T) {
 		c.must(err)
 		attached := &api.Attachments{Program: []*api.Executable{{Arch: "arm64", Content: manifestOfText("exe")}}, Shared: files}
 		call(&api.Call{Op: &api.Call_OpenJob{OpenJob: &api.OpenJob{Id: "j", Spec: &api.JobSpec{Kind: "program", Call: "F", KeepFiles: true, Attached: attached}}}})
-		input := fmt.Appendf(nil, "%q", bytes.Repeat([]byte("x"), scheduler.MaxBodyBytes-100))
+		input := fmt.Appendf(nil, "%q", bytes.Repeat([]byte("x"), record.MaxBodyBytes-100))
 		call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "j.0", Job: "j", Kind: "program", Needs: []string{"level:5"},
 			Attached: &api.Attachments{Input: files}, Work: &api.Work{Call: "F", Inputs: [][]byte{input}, KeepFiles: true}}}})
 
@@ -57,7 +57,7 @@ func TestLargestBundles(t *testing.T) {
 			t.Fatal("the worker lacks the files, or may not keep large ones")
 		}
 		reports <- &api.Complete{Task: a.Task, Attempt: a.Attempt, Ending: api.Ending_SUCCESS, Done: 1, Files: files,
-			Outcome: &api.Outcome{Results: [][]byte{[]byte("2")}, Stdout: bytes.Repeat([]byte("x"), scheduler.MaxOutcome-100)}}
+			Outcome: &api.Outcome{Results: [][]byte{[]byte("2")}, Stdout: bytes.Repeat([]byte("x"), record.MaxOutcome-100)}}
 		waited := call(&api.Call{Op: &api.Call_Wait{Wait: &api.Wait{Id: "j.0"}}}).GetTask()
 		listed := call(&api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: &api.ListMapTasks{Job: "j", Inputs: 1}}}).GetTasks().GetTasks()
 		for _, task := range []*api.Task{waited, listed[0]} {

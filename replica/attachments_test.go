@@ -15,13 +15,13 @@ import (
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
 // manualWorker connects a worker that passes on its assignments, and sends the reports that it gets.
 func (c *securedCluster) manualWorker(name string, token *credential.Token, has ...string) (<-chan *api.Assign, chan<- *api.Complete) {
-	s, err := c.link(name, token, scheduler.NewestLevel).Dial(c.t.Context())
+	s, err := c.link(name, token, record.NewestLevel).Dial(c.t.Context())
 	c.must(err)
 	c.must(s.Send(&api.FromWorker{Hello: &api.Hello{Worker: name, Incarnation: 1, Slots: 1, Echo: true, Has: has}}))
 	assigned, reports := make(chan *api.Assign, 100), make(chan *api.Complete, 1)
@@ -110,7 +110,7 @@ func TestAttachmentsAndOutputFiles(t *testing.T) {
 		if r := open(program); r.Error != nil {
 			t.Errorf("the same program for a further architecture: %v", r.Error)
 		}
-		if space := cl.call(&api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus().GetFileRoom(); space != scheduler.MaxFileBytes-uint64(len("exesharedoutput")) {
+		if space := cl.call(&api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus().GetFileRoom(); space != record.MaxFileBytes-uint64(len("exesharedoutput")) {
 			t.Errorf("the room for files is %d", space)
 		}
 	})
@@ -159,8 +159,8 @@ func TestOfferKeepsChunksThatExpireSoon(t *testing.T) {
 		c.must(err)
 		neededLater := func(hashes ...[]byte) []byte {
 			store := c.nodes[0].store
-			store.Clock.FollowLeader(store.Clock.LogTime() + scheduler.UploadLease*3/4)
-			_, err := store.ProposeWait(ctx, &scheduler.Tick{})
+			store.Clock.FollowLeader(store.Clock.LogTime() + record.UploadLease*3/4)
+			_, err := store.ProposeWait(ctx, &record.Tick{})
 			c.must(err)
 			r, err := parts.Offer(ctx, &api.OfferParts{Hashes: slices.Concat(hashes...)})
 			c.must(err)

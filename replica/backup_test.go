@@ -19,7 +19,7 @@ import (
 	"farm/internal/testutil/tier"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -50,7 +50,7 @@ func fetchBackup(t *testing.T, n *Node) (*fsm.BackupHeader, []byte, error) {
 func TestRestoreInPlace(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := newFakeCluster(t), t.Context()
-		c.cfg[2].HoldLevel(scheduler.FloorLevel)
+		c.cfg[2].HoldLevel(record.FloorLevel)
 		c.startAll()
 		old, err := tasks.Options{NoToken: true}.Dial(ctx, c.cfg[0].Listen)
 		noError(t, err)
@@ -61,7 +61,7 @@ func TestRestoreInPlace(t *testing.T) {
 			noError(t, old.Namespace("a").Set(ctx, "x", i))
 			acknowledged := c.nodes[c.leader()].store.FSM.Applied()
 			eventually(t, "a backup", func() bool { h, snapshot, err = fetchBackup(t, n); return err == nil })
-			if h.Index < acknowledged || h.Level != scheduler.FloorLevel {
+			if h.Index < acknowledged || h.Level != record.FloorLevel {
 				t.Errorf("%s sent %+v after entry %d", n.store.ID, h, acknowledged)
 			}
 		}

@@ -26,6 +26,7 @@ import (
 	"farm/internal/testutil/faketime"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -284,7 +285,7 @@ func hello(ctx context.Context, to grpc.ClientConnInterface, worker string) erro
 	if err != nil {
 		return err
 	}
-	_ = s.Send(&api.FromWorker{Hello: &api.Hello{Worker: worker, Incarnation: 1, Slots: 1, Level: scheduler.NewestLevel}}) // Recv returns the error
+	_ = s.Send(&api.FromWorker{Hello: &api.Hello{Worker: worker, Incarnation: 1, Slots: 1, Level: record.NewestLevel}}) // Recv returns the error
 	_, err = s.Recv()
 	return err
 }
@@ -296,12 +297,12 @@ func TestStreamsAndChunksAtADeposedLeader(t *testing.T) {
 		owner, idle := c.token(tasks.TokenOptions{Name: "owner", Role: tasks.RoleWorker}), c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
 		admin, machine := c.channel(behind, &c.secret), c.channel(behind, idle)
 		reader := c.channel(behind, c.token(tasks.TokenOptions{Role: tasks.RoleRead, Namespaces: []string{"a"}}))
-		c.must(c.attach("taken", owner, scheduler.NewestLevel))
+		c.must(c.attach("taken", owner, record.NewestLevel))
 		c.holdBack(behind)
 		_, err := c.admin.RemoveToken(ctx, "owner") // its name is free now
 		c.must(err)
 		value := c.putChunk("new")
-		c.must(c.attach("m", idle, scheduler.NewestLevel))
+		c.must(c.attach("m", idle, record.NewestLevel))
 		eventually(t, "one worker", func() bool { return len(c.nodes[c.leader()].dispatch.Attached()) == 1 })
 		_, err = c.admin.Submit(ctx, tasks.Task{ID: "t", Namespace: "a", Source: "1"})
 		c.must(err)
@@ -322,16 +323,16 @@ func TestLevelAtANodeThatIsBehind(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const behind = 2
 		c := newFakeCluster(t)
-		c.cfg[behind].level = scheduler.FloorLevel
+		c.cfg[behind].level = record.FloorLevel
 		c.startAll()
 		c.stop(behind)
 		c.holdBack(behind)
 		c.cfg[behind].level = 0
 		c.start(behind)
-		eventually(t, "the newest level", func() bool { return c.nodes[c.leader()].store.Level() == scheduler.NewestLevel })
+		eventually(t, "the newest level", func() bool { return c.nodes[c.leader()].store.Level() == record.NewestLevel })
 		cl := client{t, api.NewFarmClient(connectTo(t, c.cfg[behind].Listen))}
 
-		for stale, want := range map[bool]uint64{true: scheduler.FloorLevel, false: scheduler.NewestLevel} {
+		for stale, want := range map[bool]uint64{true: record.FloorLevel, false: record.NewestLevel} {
 			v := cl.call(&api.Call{Stale: stale, Op: &api.Call_Status{Status: &api.GetStatus{Members: true, Own: !stale}}}).GetStatus()
 			if v.GetLevel() != want || len(v.GetQueues()) > 0 || v.GetSecurity() != nil {
 				t.Errorf("the question for the members, stale %v: %v", stale, v)

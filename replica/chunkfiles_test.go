@@ -28,7 +28,7 @@ import (
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -393,7 +393,7 @@ func TestWorkerLearnsOfALostChunk(t *testing.T) {
 		lost := c.committed()[0]
 		c.damage(0, lost)
 		machine, parts := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), api.NewPartsClient(c.channel(0, &c.secret))
-		c.must(c.attach("m", machine, scheduler.NewestLevel))
+		c.must(c.attach("m", machine, record.NewestLevel))
 		ctx := metadata.AppendToOutgoingContext(t.Context(), api.WorkerKey, "m")
 		err := transfer.Download(ctx, parts, []chunk.Hash{lost}, func(chunk.Hash, []byte) { t.Error("the chunk has arrived") })
 		if !transfer.IsLost(err) {

@@ -16,6 +16,7 @@ import (
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // makeBig returns a cell that creates a variable with n pseudo-random numbers.
@@ -187,7 +188,7 @@ func readManifest(ctx context.Context, pc api.PartsClient, m *api.Manifest) ([]b
 	if err != nil {
 		return nil, err
 	}
-	return transfer.DownloadValue(ctx, pc, *x, scheduler.MaxValueBytes)
+	return transfer.DownloadValue(ctx, pc, *x, record.MaxValueBytes)
 }
 
 // The node refuses invalid requests for chunks, and accepts repeated ones.

@@ -16,7 +16,7 @@ import (
 	"farm/internal/worker"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/monitor"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Limits of the connections to the API.
@@ -104,13 +104,13 @@ func (c *Config) Validate() error {
 	if c.Heartbeat < 0 {
 		return bad("the heartbeat %v is negative", c.Heartbeat)
 	}
-	if limit := time.Duration(scheduler.MaxPatience); c.Patience < 0 || c.Patience > limit {
+	if limit := time.Duration(record.MaxPatience); c.Patience < 0 || c.Patience > limit {
 		return bad("the patience must be 0 to %v, not %v", limit, c.Patience)
 	}
 	if c.SnapshotEntries < 0 || c.SnapshotEvery < 0 {
 		return bad("the settings for snapshots must not be negative: %d entries, %v", c.SnapshotEntries, c.SnapshotEvery)
 	}
-	if c.ID != "" && !scheduler.ValidName(c.ID) {
+	if c.ID != "" && !record.ValidName(c.ID) {
 		return bad("%v", names.Name.Check("node ID", c.ID))
 	}
 	if c.BootstrapExpect < 0 || c.BootstrapExpect > 9 {
@@ -122,8 +122,8 @@ func (c *Config) Validate() error {
 	if c.BootstrapExpect == 0 && len(c.Join) == 0 {
 		c.BootstrapExpect = 1
 	}
-	if c.Slots < 0 || c.Slots > scheduler.MaxSlots {
-		return bad("a worker can have 1 to %d slots, not %d", scheduler.MaxSlots, c.Slots)
+	if c.Slots < 0 || c.Slots > record.MaxSlots {
+		return bad("a worker can have 1 to %d slots, not %d", record.MaxSlots, c.Slots)
 	}
 	if err := c.completeOffer(); err != nil {
 		return bad("%v", err)
@@ -136,18 +136,18 @@ func (c *Config) Validate() error {
 			return bad("%v", err)
 		}
 	}
-	if len(c.Labels) > scheduler.MaxHas {
-		return bad("a node can have at most %d labels, not %d", scheduler.MaxHas, len(c.Labels))
+	if len(c.Labels) > record.MaxHas {
+		return bad("a node can have at most %d labels, not %d", record.MaxHas, len(c.Labels))
 	}
 	if c.fileSystem == nil {
 		c.fileSystem = folder.FileSystem
 	}
 	if c.level == 0 {
-		c.level = scheduler.NewestLevel
+		c.level = record.NewestLevel
 	}
-	if c.level < scheduler.FloorLevel {
+	if c.level < record.FloorLevel {
 		return bad("--hold-level must be at least %[1]d, because this version serves no lower feature level: "+
-			"raise or remove it. To stay at a lower level, keep release 0.%[1]d", scheduler.FloorLevel)
+			"raise or remove it. To stay at a lower level, keep release 0.%[1]d", record.FloorLevel)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -18,7 +18,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"
 	"farm/replica/internal/peers"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -30,7 +30,7 @@ func TestWorkersEndWhenAnotherFarmReplacesTheirs(t *testing.T) {
 				c := startWithoutWork(newFakeCluster(t))
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 				defer cancel()
-				link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), scheduler.NewestLevel)
+				link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), record.NewestLevel)
 				first, hangUp := context.WithCancel(ctx)
 				_, err := link.Dial(first)
 				hangUp()

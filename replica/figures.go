@@ -20,6 +20,7 @@ import (
 	"farm/replica/internal/service"
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // figures reads the present figures of a node for its metrics.
@@ -98,17 +99,17 @@ func (n *Node) memoryShare() func() uint64 {
 }
 
 // limitUsages returns the usage of the limits that are in force for this node.
-func (n *Node) limitUsages() []scheduler.LimitUsage {
+func (n *Node) limitUsages() []record.LimitUsage {
 	r := n.store.Raft.Stats()
-	list := []scheduler.LimitUsage{
-		scheduler.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
-		scheduler.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
-		scheduler.Usage("held_calls", n.router.Held(), MaxHeld),
-		scheduler.Usage("connections", n.connections.Load(), int64(n.granted.Connections)),
-		scheduler.Usage("watches", n.hub.OpenWatches.Load(), MaxWatchers),
+	list := []record.LimitUsage{
+		record.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
+		record.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
+		record.Usage("held_calls", n.router.Held(), MaxHeld),
+		record.Usage("connections", n.connections.Load(), int64(n.granted.Connections)),
+		record.Usage("watches", n.hub.OpenWatches.Load(), MaxWatchers),
 	}
 	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
-		list = append(list, scheduler.Usage("state_bytes", file.Size(), n.store.FSM.MaxBytes()))
+		list = append(list, record.Usage("state_bytes", file.Size(), n.store.FSM.MaxBytes()))
 	}
 	return list
 }

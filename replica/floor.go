@@ -10,14 +10,14 @@ import (
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // HoldLevel makes the node keep the feature level of its farm from rising above level, as a node
 // of an older version does. It has no effect on a level that the farm has already reached. Validate
-// refuses a level below scheduler.FloorLevel.
+// refuses a level below record.FloorLevel.
 func (c *Config) HoldLevel(level uint64) {
-	c.level = min(max(level, scheduler.FirstLevel), scheduler.NewestLevel)
+	c.level = min(max(level, record.FirstLevel), record.NewestLevel)
 }
 
 // refuseOlderNodes returns ErrJoin if the stored state is below the floor, and another node of the
@@ -40,7 +40,7 @@ func refuseOlderNodes(ctx context.Context, cfg Config) (err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	level, configuration, stateErr := fsm.Peek(cfg.Data)
-	if stateErr != nil || level >= scheduler.FloorLevel {
+	if stateErr != nil || level >= record.FloorLevel {
 		return nil
 	}
 	keys, err := security.ReadKeyring(cfg.Data, f.ID, cfg.Token)

@@ -33,11 +33,12 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
 // formerLevel is the feature level of the release before the floor.
-const formerLevel = scheduler.FloorLevel - 1
+const formerLevel = record.FloorLevel - 1
 
 // wayOn is the end of the refusal to run beside a node of that release.
 const wayOn = "or stop all of them and then start this version"
@@ -97,18 +98,18 @@ func formerFarm(t *testing.T, secret *credential.Token) *testCluster {
 	c := newFakeCluster(t)
 	var nodes []*formerNode
 	var servers []consensus.Server
-	var members []scheduler.Member
+	var members []record.Member
 	for i, heartbeat := range []time.Duration{eagerHeartbeat, idleHeartbeat, idleHeartbeat} {
 		c.cfg[i].Token, c.cfg[i].Join, c.cfg[i].BootstrapExpect = secret, nil, 0
 		n := startFormer(t, c.cfg[i], heartbeat)
 		nodes = append(nodes, n)
 		servers = append(servers, consensus.Server{ID: n.ID, Address: n.Raft.Address()})
-		members = append(members, scheduler.Member{Node: n.ID, Instance: n.Instance, Key: n.keys.Key})
+		members = append(members, record.Member{Node: n.ID, Instance: n.Instance, Key: n.keys.Key})
 	}
 	leader := nodes[0]
 	noError(t, leader.Raft.Bootstrap(servers))
 	<-leader.Raft.Leadership()
-	commands := []scheduler.Command{&scheduler.FoundCluster{Cluster: "c-former"}, &scheduler.RaiseLevel{Level: formerLevel}}
+	commands := []record.Command{&record.FoundCluster{Cluster: "c-former"}, &record.RaiseLevel{Level: formerLevel}}
 	if secure := leader.keys.Founding(); secure != nil {
 		secure.Members = members
 		commands = append(commands, secure)
@@ -117,8 +118,8 @@ func formerFarm(t *testing.T, secret *credential.Token) *testCluster {
 		_, err := leader.Raft.Propose(t.Context(), store.Encode(command))
 		noError(t, err)
 	}
-	patch := &scheduler.Delta{Put: []scheduler.Item{{Key: "x", Value: []byte("acknowledged")}}}
-	_, err := leader.Raft.Propose(t.Context(), store.Encode(&scheduler.Submit{ID: "set", Namespace: "a", Kind: scheduler.Patch, Body: patch.Encode()}))
+	patch := &record.Delta{Put: []record.Item{{Key: "x", Value: []byte("acknowledged")}}}
+	_, err := leader.Raft.Propose(t.Context(), store.Encode(&record.Submit{ID: "set", Namespace: "a", Kind: record.Patch, Body: patch.Encode()}))
 	noError(t, err)
 	time.Sleep(time.Second) // the followers apply the log
 	for i := range nodes {
@@ -138,7 +139,7 @@ func wantFormerData(t *testing.T, n *Node, level uint64) {
 	eventually(t, "the level of "+n.ID(), func() bool { return n.store.Level() >= level })
 	var values []string
 	n.store.FSM.View(func(s *scheduler.State) {
-		s.StoredItems("a", 0, func(it scheduler.Item, _ uint64) { values = append(values, it.Key+" "+string(it.Value)) })
+		s.StoredItems("a", 0, func(it record.Item, _ uint64) { values = append(values, it.Key+" "+string(it.Value)) })
 	})
 	if got := strings.Join(values, ", "); got != "x acknowledged" || n.store.Level() != level {
 		t.Errorf("%s has %q at level %d, want level %d", n.ID(), got, n.store.Level(), level)
@@ -191,7 +192,7 @@ func TestOlderMemberIsRefusedBeforeAnyChange(t *testing.T) {
 		older.stop()
 		c.startInBackground(0, 1, 2)()
 		for _, n := range c.nodes {
-			wantFormerData(t, n, scheduler.NewestLevel)
+			wantFormerData(t, n, record.NewestLevel)
 		}
 	})
 }
@@ -205,7 +206,7 @@ func TestOlderStrangerIsNoMember(t *testing.T) {
 		stranger.Data = t.TempDir()
 		startFormer(t, stranger, idleHeartbeat)
 		c.startInBackground(0, 1)()
-		wantFormerData(t, c.nodes[0], scheduler.FloorLevel)
+		wantFormerData(t, c.nodes[0], record.FloorLevel)
 	})
 }
 
@@ -253,11 +254,11 @@ func TestSilentMemberHoldsBackOnlyHigherLevels(t *testing.T) {
 		c := formerFarm(t, secret)
 		c.startInBackground(0, 1)()
 		time.Sleep(5 * time.Second)
-		wantFormerData(t, c.nodes[0], scheduler.FloorLevel)
-		wantFormerData(t, c.nodes[1], scheduler.FloorLevel)
+		wantFormerData(t, c.nodes[0], record.FloorLevel)
+		wantFormerData(t, c.nodes[1], record.FloorLevel)
 		c.startInBackground(2)()
 		for _, n := range c.nodes {
-			wantFormerData(t, n, scheduler.NewestLevel)
+			wantFormerData(t, n, record.NewestLevel)
 		}
 	})
 }
@@ -344,7 +345,7 @@ func TestPeersBelowTheFloorAreRefused(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := newFakeCluster(t), testContext(t)
-		c.cfg[0].HoldLevel(scheduler.FloorLevel)
+		c.cfg[0].HoldLevel(record.FloorLevel)
 		c.startAll()
 		leader, member := c.nodes[c.leader()], c.nodes[c.followers()[0]]
 		for code, q := range map[api.Code]*api.JoinRequest{
@@ -358,7 +359,7 @@ func TestPeersBelowTheFloorAreRefused(t *testing.T) {
 				t.Errorf("node %s: %v, %v", q.Id, r, err)
 			}
 		}
-		for level, want := range map[uint64]codes.Code{formerLevel: codes.PermissionDenied, scheduler.FloorLevel: codes.OK} {
+		for level, want := range map[uint64]codes.Code{formerLevel: codes.PermissionDenied, record.FloorLevel: codes.OK} {
 			s, err := api.NewWorkersClient(connectTo(t, leader.API())).Attach(ctx)
 			noError(t, err)
 			noError(t, s.Send(&api.FromWorker{Hello: &api.Hello{Worker: "m", Incarnation: 1, Slots: 1, Level: level}}))
@@ -382,11 +383,11 @@ func TestRestoreRaisesToTheFloor(t *testing.T) {
 		for _, paused := range []bool{false, true} {
 			cfg := Config{Data: t.TempDir(), NoWork: true, Logger: testLogger(t)}
 			noError(t, Restore(ctx, h, bytes.NewReader(snapshot), RestoreConfig{Data: cfg.Data, Paused: paused}))
-			if level, _, err := fsm.Peek(cfg.Data); level != scheduler.FloorLevel {
+			if level, _, err := fsm.Peek(cfg.Data); level != record.FloorLevel {
 				t.Errorf("a backup of level %d is restored at level %d (%v)", h.Level, level, err)
 			}
-			cfg.HoldLevel(scheduler.FloorLevel)
-			wantFormerData(t, startConfigured(t, cfg), scheduler.FloorLevel)
+			cfg.HoldLevel(record.FloorLevel)
+			wantFormerData(t, startConfigured(t, cfg), record.FloorLevel)
 		}
 	})
 }
@@ -398,13 +399,13 @@ func TestRecoveryBelowTheFloor(t *testing.T) {
 		c := formerFarm(t, nil)
 		noError(t, Recover(testContext(t), c.cfg[0].Data, []string{"n2", "n3"}))
 		c.startInBackground(0)()
-		wantFormerData(t, c.nodes[0], scheduler.NewestLevel)
+		wantFormerData(t, c.nodes[0], record.NewestLevel)
 	})
 }
 
 func TestHoldLevelBelowTheFloorIsRefused(t *testing.T) {
 	tier.Gate(t)
-	for _, level := range []uint64{0, scheduler.FirstLevel, formerLevel} {
+	for _, level := range []uint64{0, record.FirstLevel, formerLevel} {
 		cfg := Config{Data: t.TempDir()}
 		cfg.HoldLevel(level)
 		wantRefused(t, cfg, ErrConfig, "--hold-level must be at least 11")

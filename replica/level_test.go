@@ -7,7 +7,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/replica/internal/consensus"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A member that supports only a lower level prevents a higher one. It does so even while it is
@@ -17,14 +17,14 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t)
 		const old = 2
-		c.cfg[old].level = scheduler.FloorLevel
+		c.cfg[old].level = record.FloorLevel
 		c.startAll()
 		leader := c.nodes[c.leader()]
 		ctx := testContext(t)
 		check := func(when string) {
 			t.Helper()
 			leader.members.RaiseLevel(ctx)
-			if leader.store.Level() != scheduler.FloorLevel {
+			if leader.store.Level() != record.FloorLevel {
 				t.Fatalf("the level is %d %s", leader.store.Level(), when)
 			}
 		}
@@ -38,7 +38,7 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 		check("with a node that supports no more")
 		v := dial(t, leader.API()).call(&api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus()
 		for _, n := range v.Nodes {
-			if want := map[bool]uint64{true: scheduler.FloorLevel, false: scheduler.NewestLevel}[n.Id == c.cfg[old].ID]; n.Level != want {
+			if want := map[bool]uint64{true: record.FloorLevel, false: record.NewestLevel}[n.Id == c.cfg[old].ID]; n.Level != want {
 				t.Errorf("the status shows level %d for %s, not %d", n.Level, n.Id, want)
 			}
 		}
@@ -48,7 +48,7 @@ func TestLevelWaitsForEveryMember(t *testing.T) {
 		c.start(old)
 		eventually(t, "a higher level on all nodes", func() bool {
 			for _, n := range c.nodes {
-				if n.store.Level() != scheduler.NewestLevel {
+				if n.store.Level() != record.NewestLevel {
 					return false
 				}
 			}
@@ -61,9 +61,9 @@ func TestOlderNodeCannotJoin(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)
 		leader := c.nodes[c.leader()]
-		eventually(t, "a higher level", func() bool { return leader.store.Level() == scheduler.NewestLevel })
+		eventually(t, "a higher level", func() bool { return leader.store.Level() == record.NewestLevel })
 		address := consensus.JoinAddress(freeAddr(t), freeAddr(t), "older")
-		r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: "n9", Address: address, Level: scheduler.FloorLevel})
+		r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: "n9", Address: address, Level: record.FloorLevel})
 		if err != nil || r.GetError().GetCode() != api.Code_CONFLICT || !strings.Contains(r.Error.Message, "older version of farm") {
 			t.Errorf("joining: %v, %v", r, err)
 		}

@@ -19,7 +19,7 @@ import (
 	"farm/internal/namespace"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -188,7 +188,7 @@ func TestLocalChunksKeepTheRightsOfTokens(t *testing.T) {
 		c.must(c.nodes[0].router.OwnChunks().Put(ctx, "", []chunk.Chunk{foreign}))
 
 		token := c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
-		c.must(c.attach("m", token, scheduler.NewestLevel))
+		c.must(c.attach("m", token, record.NewestLevel))
 		worker := transfer.ThroughFolder(api.NewPartsClient(c.channel(0, token)), folder)
 		if transfer.Upload(ctx, worker, "", []chunk.Chunk{sealedChunk(2)}) == nil {
 			t.Error("a worker without a task has stored a chunk")

@@ -14,11 +14,12 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/testutil/faketime"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // shootFilm runs the loop "film" without a real worker. Each round creates a bundle of 512 KiB.
 func shootFilm(t *testing.T, n *Node, rounds uint64) {
-	commit := func(c scheduler.Command) {
+	commit := func(c record.Command) {
 		t.Helper()
 		if err := n.store.Commit(t.Context(), c); err != nil {
 			t.Fatal(err)
@@ -26,22 +27,22 @@ func shootFilm(t *testing.T, n *Node, rounds uint64) {
 	}
 	upload := func(text string) *chunk.Manifest {
 		hash := chunk.HashOf([]byte(text))
-		commit(&scheduler.Upload{Hash: hash, Bytes: []byte(text)})
+		commit(&record.Upload{Hash: hash, Bytes: []byte(text)})
 		return &chunk.Manifest{Size: uint64(len(text)), Chunks: []chunk.Hash{hash}}
 	}
 	has := []string{"arch:amd64", "kind:program", "level:10", "level:9"}
-	commit(&scheduler.WorkerUp{Worker: "camera", Node: "camera", Incarnation: 1, Slots: 1, Has: has})
+	commit(&record.WorkerUp{Worker: "camera", Node: "camera", Incarnation: 1, Slots: 1, Has: has})
 	body, err := proto.Marshal(&api.Work{Call: "Film.Step", KeepFiles: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	program := &scheduler.Attachments{Program: []scheduler.Executable{{Arch: "amd64", Content: *upload("program")}}}
-	options := &scheduler.TaskOptions{Work: "program", Needs: has[:2], Attached: program}
+	program := &record.Attachments{Program: []record.Executable{{Arch: "amd64", Content: *upload("program")}}}
+	options := &record.TaskOptions{Work: "program", Needs: has[:2], Attached: program}
 	const eachRound = 1 // nanosecond; this worker keeps no drafts
-	task := &scheduler.Submit{Kind: scheduler.Run, Body: body, Options: options}
-	commit(&scheduler.OpenStep{ID: "film", Group: []string{"reel"}, Rounds: rounds, StoreEvery: eachRound, Task: task})
+	task := &record.Submit{Kind: record.Run, Body: body, Options: options}
+	commit(&record.OpenStep{ID: "film", Group: []string{"reel"}, Rounds: rounds, StoreEvery: eachRound, Task: task})
 	for round := range rounds {
-		c := &scheduler.Complete{Worker: "camera", Incarnation: 1, Status: scheduler.Success}
+		c := &record.Complete{Worker: "camera", Incarnation: 1, Status: record.Success}
 		c.Files = upload(strings.Repeat(fmt.Sprint(round), 512<<10))
 		n.store.FSM.View(func(s *scheduler.State) {
 			part := s.Head("reel")
@@ -63,7 +64,7 @@ func TestReceivedFilesGiveWayOnFullDisks(t *testing.T) {
 		c.startAll()
 		var leader *Node
 		eventually(t, "a leader at the newest level", func() bool {
-			i := slices.IndexFunc(c.nodes[:], func(n *Node) bool { return n.store.Leads() && n.store.Level() == scheduler.NewestLevel })
+			i := slices.IndexFunc(c.nodes[:], func(n *Node) bool { return n.store.Leads() && n.store.Level() == record.NewestLevel })
 			leader = c.nodes[max(i, 0)]
 			return i >= 0
 		})

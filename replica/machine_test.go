@@ -20,6 +20,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/worker"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -35,7 +36,7 @@ func startWithoutWork(plain *testCluster) *securedCluster {
 	}
 	t.Cleanup(func() { c.stop(0) })
 	c.admin = c.login(&c.secret)
-	eventually(t, "the newest level", func() bool { return c.nodes[0].store.Level() == scheduler.NewestLevel })
+	eventually(t, "the newest level", func() bool { return c.nodes[0].store.Level() == record.NewestLevel })
 	return c
 }
 
@@ -49,7 +50,7 @@ func TestMachineRunsEveryCell(t *testing.T) {
 	tier.NoRace(t, "the test repeats one path with many values")
 	t.Parallel()
 	c := startWithoutWork(newTestCluster(t))
-	link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker, Queues: []string{"default"}}), scheduler.NewestLevel)
+	link := c.link("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker, Queues: []string{"default"}}), record.NewestLevel)
 	w, err := worker.New(worker.Setup{ID: "m", Slots: 2, Dial: link.Dial, Parts: link, Logger: testLogger(t),
 		Fatal: func(err error) bool { return uplink.Refusal(err) != nil }})
 	c.must(err)
@@ -117,7 +118,7 @@ func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
 		for _, name := range []string{"own", "foreign"} {
 			c.must(c.admin.Namespace(name).Set(ctx, "text", strings.Repeat(name, 1e6)))
 			leader.store.FSM.View(func(s *scheduler.State) {
-				s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
+				s.StoredItems(name, 0, func(it record.Item, _ uint64) {
 					if it.Manifest != nil {
 						hashes[name] = chunk.Hashes(it.Manifest.Chunks[:1])
 					}
@@ -125,7 +126,7 @@ func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
 			})
 		}
 		token, other := c.token(tasks.TokenOptions{Name: "mine", Role: tasks.RoleWorker}), c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
-		c.must(c.attach("m", token, scheduler.NewestLevel))
+		c.must(c.attach("m", token, record.NewestLevel))
 		// transfer reports whether a token gets the chunk of a namespace in the name of worker m.
 		transfer := func(token *credential.Token, namespace string, want codes.Code) bool {
 			t.Helper()
@@ -146,7 +147,7 @@ func TestMachineGetsOnlyWhatItsTasksNeed(t *testing.T) {
 		}
 		transfer(other, "own", codes.PermissionDenied)
 
-		for name, level := range map[string]uint64{"m": scheduler.NewestLevel, "n1": scheduler.NewestLevel, "old": scheduler.FloorLevel - 1, "absurd": 1 << 40} {
+		for name, level := range map[string]uint64{"m": record.NewestLevel, "n1": record.NewestLevel, "old": record.FloorLevel - 1, "absurd": 1 << 40} {
 			if err := c.attach(name, other, level); status.Code(err) != codes.PermissionDenied {
 				t.Errorf("worker %s of another token: %v", name, err)
 			}
@@ -161,7 +162,7 @@ func TestOlderMachineGetsNoNewerWork(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))
 		token, admin := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), client{t, api.NewFarmClient(c.channel(0, &c.secret))}
-		const next = scheduler.NewestLevel + 1
+		const next = record.NewestLevel + 1
 		admin.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "t", Needs: []string{kinds.LevelCapability(next)}, Work: &api.Work{Source: "1"}}}})
 		c.must(c.attach("older", token, next-1))
 		c.must(c.attach("newer", token, next+1))

@@ -9,7 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/replica/internal/consensus"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // member returns a node's entry in the leader's configuration, or nil if it is not a member.
@@ -30,7 +30,7 @@ func TestJoinedNodeIsNotNeededYet(t *testing.T) {
 		leader := c.nodes[c.leader()]
 		nobody := consensus.JoinAddress(freeAddr(t), freeAddr(t), "nobody")
 		ctx := testContext(t)
-		if r, err := leader.members.Join(ctx, &api.JoinRequest{Id: "n9", Address: nobody, Level: scheduler.NewestLevel}); err != nil || r.Error != nil {
+		if r, err := leader.members.Join(ctx, &api.JoinRequest{Id: "n9", Address: nobody, Level: record.NewestLevel}); err != nil || r.Error != nil {
 			t.Fatal(r, err)
 		}
 		dead := (c.leader() + 1) % 3
@@ -62,7 +62,7 @@ func TestRecordOfAStartAddsNoMember(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		n := startFakeNode(t, t.TempDir())
 		q := &api.JoinRequest{Id: "n9", Address: consensus.JoinAddress(freeAddr(t), freeAddr(t), "removed"), Cluster: n.store.Cluster(),
-			Level: scheduler.NewestLevel, Start: &api.NodeStart{Number: 2}}
+			Level: record.NewestLevel, Start: &api.NodeStart{Number: 2}}
 		r, err := n.members.Join(testContext(t), q)
 		if servers := n.store.Raft.Servers(); err != nil || r.GetError().GetCode() != api.Code_NOT_FOUND || len(servers) != 1 {
 			t.Errorf("%v, %v; the members are %v", r, err, servers)
@@ -103,7 +103,7 @@ func TestEmptyFolderDoesNotVote(t *testing.T) {
 		leader := c.nodes[c.leader()]
 		raft, addr, _ := consensus.SplitAddress(before.Address)
 		fresh := consensus.JoinAddress(raft, addr, "fresh")
-		if r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: id, Address: fresh, Level: scheduler.NewestLevel}); err != nil || r.Error != nil {
+		if r, err := leader.members.Join(testContext(t), &api.JoinRequest{Id: id, Address: fresh, Level: record.NewestLevel}); err != nil || r.Error != nil {
 			t.Fatal(r, err)
 		}
 		if s := c.member(id); s == nil || s.Voter || s.Address != fresh {

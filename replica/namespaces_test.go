@@ -9,7 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func (c client) items(ns string) map[string][]byte {
@@ -97,7 +97,7 @@ func TestRestore(t *testing.T) {
 	if task := c.cell("e11", "c0", "*p + f() + extra"); string(task.Value) != "34" {
 		t.Errorf("after another restore: %v", task)
 	}
-	for i := range scheduler.HistoryVersions {
+	for i := range record.HistoryVersions {
 		succeeded(t, "a change", c.cell(fmt.Sprint("x", i), "c0", "n++"))
 	}
 	if got := stateAndError(c.restore("r3", "c0", 4)); got != "failed not-found" {
@@ -146,7 +146,7 @@ func TestForkAndImport(t *testing.T) {
 	if r := c.importItems("i3", "e", map[string][]byte{"v/x": {9, 9}}); r.GetError().GetCode() != api.Code_INVALID {
 		t.Errorf("import: %v", r)
 	}
-	huge := &api.ImportNamespace{Id: "i5", Namespace: "e", Items: []*api.Item{{Key: "v/x", Parts: &api.Manifest{Size: scheduler.MaxImportBytes, Hashes: make([]byte, 32)}}}}
+	huge := &api.ImportNamespace{Id: "i5", Namespace: "e", Items: []*api.Item{{Key: "v/x", Parts: &api.Manifest{Size: record.MaxImportBytes, Hashes: make([]byte, 32)}}}}
 	if r := c.call(&api.Call{Op: &api.Call_Import{Import: huge}}); r.GetError().GetCode() != api.Code_LIMIT {
 		t.Errorf("import of too much: %v", r)
 	}

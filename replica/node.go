@@ -95,7 +95,7 @@ type Node struct {
 }
 
 // Start starts a node. It returns when the node is a member of a cluster and serves calls. A
-// folder below scheduler.FloorLevel needs a majority of the nodes for that. ctx limits only the
+// folder below record.FloorLevel needs a majority of the nodes for that. ctx limits only the
 // start. The error can be ErrConfig, ErrLimits, ErrDataInUse, ErrNodeID, ErrJoin, ErrRemoved,
 // ErrOutdated, ErrNewerFormat, or an error of the disk or network. After the start, an error of the
 // disk ends the process. So does a panic of the scheduler at a log entry, even during the start.

@@ -21,6 +21,7 @@ import (
 	"farm/internal/testutil/tier"
 	"farm/replica/internal/monitor"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -78,7 +79,7 @@ func startTraced(t *testing.T, cfg Config) (*Node, *tasks.Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { stopNode(t, n) })
-	eventually(t, "the level", func() bool { return n.store.Level() == scheduler.NewestLevel })
+	eventually(t, "the level", func() bool { return n.store.Level() == record.NewestLevel })
 	c, err := tasks.Options{NoToken: true}.Dial(testContext(t), n.API())
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +160,7 @@ func TestTraceIsDropped(t *testing.T) {
 		c.cfg.Data = t.TempDir()
 		n, _ := startTraced(t, c.cfg)
 		r := dial(t, n.API()).call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "a", Work: &api.Work{Source: "1"}, Wait: true, Trace: c.trace}}})
-		var task *scheduler.TaskRecord
+		var task *record.Task
 		n.store.FSM.View(func(s *scheduler.State) { task = s.Task("a") })
 		if task == nil || !task.State.Final() || task.Options != nil {
 			t.Errorf("%s: %v, %+v", name, r, task)

@@ -17,6 +17,7 @@ import (
 	"farm/internal/testutil/tier"
 	"farm/internal/worker"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -173,7 +174,7 @@ func TestPatientHandlerEndsBeforeNextAttempt(t *testing.T) {
 		f.awaitAge("long", 2*LeaseTime)
 		f.cable.Cut()
 		eventually(t, "the task is queued again", func() (queued bool) {
-			f.node.store.FSM.View(func(s *scheduler.State) { queued = s.Task("long").State == scheduler.Queued })
+			f.node.store.FSM.View(func(s *scheduler.State) { queued = s.Task("long").State == record.Queued })
 			return queued
 		})
 		if len(ended) == 0 || !errors.Is(<-ended, tasks.ErrLost) {

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
 func TestRefusals(t *testing.T) {
 	tier.Nightly(t)
 	n, ctx := startNode(t, t.TempDir()), testContext(t)
-	eventually(t, "the newest level", func() bool { return n.store.Level() == scheduler.NewestLevel })
+	eventually(t, "the newest level", func() bool { return n.store.Level() == record.NewestLevel })
 	c, err := tasks.Dial(ctx, n.API())
 	if err != nil {
 		t.Fatal(err)

@@ -26,6 +26,7 @@ import (
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -43,7 +44,7 @@ func startWalledFarm(t *testing.T) *walledFarm {
 	f.securedCluster = startFakeSecured(t)
 	var doors []string
 	for i, cfg := range f.cfg {
-		eventually(t, "the newest level", func() bool { return f.nodes[i].store.Level() == scheduler.NewestLevel })
+		eventually(t, "the newest level", func() bool { return f.nodes[i].store.Level() == record.NewestLevel })
 		doors = append(doors, slowlinktest.NewTunnel(t, cfg.Listen).Addr)
 		f.wall.Drop(cfg.Listen)
 	}
@@ -67,7 +68,7 @@ func (f *walledFarm) Write(line []byte) (int, error) {
 func (f *walledFarm) log() *slog.Logger { return slog.New(slog.NewTextHandler(f, nil)) }
 
 func (f *walledFarm) newLink(token *credential.Token) *uplink.Link {
-	return uplink.New(uplink.Config{Worker: "far", Join: []string{f.door.Addr}, Token: token, Level: scheduler.NewestLevel, Log: f.log()})
+	return uplink.New(uplink.Config{Worker: "far", Join: []string{f.door.Addr}, Token: token, Level: record.NewestLevel, Log: f.log()})
 }
 
 // startMachine starts the worker machine "far". The channel receives the result of Run.
@@ -141,7 +142,7 @@ func (f *walledFarm) startTask(task tasks.Task) {
 	task.ID = "long"
 	_, err := f.admin.Submit(f.t.Context(), task)
 	f.must(err)
-	f.await("the start", func(s *scheduler.State) bool { return s.Task("long").State == scheduler.Running })
+	f.await("the start", func(s *scheduler.State) bool { return s.Task("long").State == record.Running })
 }
 
 func (f *walledFarm) await(what string, ok func(*scheduler.State) bool) {
@@ -344,7 +345,7 @@ func TestRelayedChunksHaveTheWorkersRights(t *testing.T) {
 		for _, name := range []string{"own", "foreign"} {
 			f.must(f.admin.Namespace(name).Set(ctx, "text", strings.Repeat(name, 1e6)))
 			f.nodes[f.leader()].store.FSM.View(func(s *scheduler.State) {
-				s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
+				s.StoredItems(name, 0, func(it record.Item, _ uint64) {
 					if it.Manifest != nil {
 						hashes[it.Manifest.Chunks[0]] = name
 					}

@@ -18,7 +18,7 @@ import (
 	"farm/internal/testutil/tier"
 	"farm/replica/internal/route"
 	"farm/replica/internal/streams"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const largeInput = 1000 << 10
@@ -118,7 +118,7 @@ func TestFollowerForgetsAwaitedTasks(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const kept, forgotten = route.MaxKeptRequestBytes / largeInput, 2
 		c := startWithSecret(newFakeCluster(t))
-		c.must(c.admin.PauseQueue(t.Context(), scheduler.DefaultQueue))
+		c.must(c.admin.PauseQueue(t.Context(), record.DefaultQueue))
 		follower := slices.Max(c.followers())
 		stream := c.newStream(follower)
 		for i := range kept + forgotten {
@@ -140,7 +140,7 @@ func TestFollowerForgetsAwaitedTasks(t *testing.T) {
 				switch {
 				case r.Error.GetCode() == api.Code_UNAVAILABLE:
 					refused++
-				case r.GetTask().GetState() == scheduler.Cancelled.String():
+				case r.GetTask().GetState() == record.Cancelled.String():
 					ended++
 				default:
 					t.Fatal(r)

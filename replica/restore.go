@@ -10,6 +10,7 @@ import (
 	"farm/internal/work/names"
 	"farm/replica/internal/folder"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // RestoreConfig describes the first node of a farm that Restore creates.
@@ -32,7 +33,7 @@ func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {
 	switch {
 	case c.Data == "":
 		problem = "the path of the data folder is missing"
-	case c.ID != "" && !scheduler.ValidName(c.ID):
+	case c.ID != "" && !record.ValidName(c.ID):
 		problem = names.Name.Check("node ID", c.ID).Error()
 	case c.Secret != nil && c.KeepTokens:
 		problem = "use either --secret or --keep-tokens"

@@ -15,6 +15,7 @@ import (
 	"farm/internal/testutil/faketime"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -31,7 +32,7 @@ func startTunnelFarm(t *testing.T) tunnelFarm {
 	f.cfg.Advertise = f.tunnel.Addr
 	f.start()
 	t.Cleanup(func() { stopNode(t, f.node) })
-	eventually(t, "the newest level", func() bool { return f.node.store.Level() == scheduler.NewestLevel })
+	eventually(t, "the newest level", func() bool { return f.node.store.Level() == record.NewestLevel })
 	c, err := tasks.Dial(f.ctx, f.cfg.Listen)
 	f.must(err)
 	t.Cleanup(func() { c.Close() })
@@ -75,7 +76,7 @@ func (x *sleep) Start(a *attempts.Attempt) {
 func (f tunnelFarm) startSleeper(name, addr string) *sleeper {
 	time.Sleep(time.Millisecond)
 	log := testLogger(f.t)
-	link := uplink.New(uplink.Config{Worker: name, Join: []string{addr}, Level: scheduler.NewestLevel, Log: log})
+	link := uplink.New(uplink.Config{Worker: name, Join: []string{addr}, Level: record.NewestLevel, Log: log})
 	w := &sleeper{ended: make(chan error, 1)}
 	incarnation := uint64(time.Now().UnixNano())
 	w.Agent = agent.New(agent.Config{ID: name, Incarnation: incarnation, Slots: 1, Log: log, Dial: link.Dial, Echo: true, ReturnAfter: time.Second,
@@ -110,7 +111,7 @@ func (f tunnelFarm) wantEnd(worker string, attempt, losses uint32) {
 	time.Sleep(sleeperTime)
 	f.await("the end of the task", func(s *scheduler.State) bool {
 		x := s.Task("long")
-		if x.State.Final() && (x.State != scheduler.Succeeded || x.Worker != worker || x.Attempt != attempt || x.Losses != losses || x.Failures > 0) {
+		if x.State.Final() && (x.State != record.Succeeded || x.Worker != worker || x.Attempt != attempt || x.Losses != losses || x.Failures > 0) {
 			f.t.Errorf("the task is %s in attempt %d on %s, after %d losses: %q", x.State, x.Attempt, x.Worker, x.Losses, x.Causes)
 		}
 		return x.State.Final()
@@ -223,7 +224,7 @@ func TestInterruptedHandlerIsNoFailure(t *testing.T) {
 		f.tunnel.Stop()
 		<-interrupted
 		f.tunnel.Start()
-		f.await("the resumption", func(s *scheduler.State) bool { return s.Task("long").State == scheduler.Running })
+		f.await("the resumption", func(s *scheduler.State) bool { return s.Task("long").State == record.Running })
 		close(resumed)
 		f.wantEnd("h", 2, 0)
 		f.must(f.StopWorker(f.ctx, "h"))

@@ -13,6 +13,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -81,7 +82,7 @@ func TestMachineGetsOnlyWhatItsSprintNeeds(t *testing.T) {
 		}
 		s.nodes[0].store.FSM.View(func(state *scheduler.State) {
 			for _, name := range []string{"a", "b", "foreign"} {
-				state.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
+				state.StoredItems(name, 0, func(it record.Item, _ uint64) {
 					if it.Manifest != nil {
 						hashes[name] = chunk.Hashes(it.Manifest.Chunks[:1])
 					}
@@ -105,7 +106,7 @@ func TestMachineGetsOnlyWhatItsSprintNeeds(t *testing.T) {
 				}
 			}
 		}
-		s.must(s.attach("idle", s.machine, scheduler.NewestLevel))
+		s.must(s.attach("idle", s.machine, record.NewestLevel))
 		if _, err := get("idle", "exe"); status.Code(err) != codes.PermissionDenied {
 			t.Errorf("a worker without a member: %v", err)
 		}
@@ -126,13 +127,13 @@ func TestReportOfASprintBeyondALogEntryCostsOnlyTheStretch(t *testing.T) {
 		c := s.success(a)
 		c.Cause = oversized
 		w.reports <- c
-		var loop *scheduler.StepInfo
+		var loop *record.StepInfo
 		eventually(t, "the loop loses its stretch", func() bool {
 			s.nodes[0].store.FSM.View(func(state *scheduler.State) { loop = state.StepInfo("l", nil) })
-			return loop.Losses > 0 || loop.State != scheduler.Running
+			return loop.Losses > 0 || loop.State != record.Running
 		})
 		const cause = "in one wave did not fit into the log at once: limit: the report of the attempt has more than"
-		if loop.State != scheduler.Running || !strings.Contains(loop.LastLoss, cause) {
+		if loop.State != record.Running || !strings.Contains(loop.LastLoss, cause) {
 			t.Errorf("the loop is %+v", loop)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/testutil/faketime"
 	"farm/replica/internal/folder"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // awaitRecordedStart waits until the state and the folder of node i have recorded its start. Start leaves
@@ -56,7 +56,7 @@ func TestDeathBetweenTheRecordsOfAStart(t *testing.T) {
 			if err != nil || me.Starts.Recorded.Number == 0 {
 				t.Fatalf("%+v, %v", me, err)
 			}
-			me.Starts = folder.Starts{Recorded: scheduler.Start{Number: me.Starts.Recorded.Number - 1, Mark: "earlier"}, Pending: me.Starts.Recorded}
+			me.Starts = folder.Starts{Recorded: record.Start{Number: me.Starts.Recorded.Number - 1, Mark: "earlier"}, Pending: me.Starts.Recorded}
 			if err := errors.Join(me.Save(), me.Close()); err != nil {
 				t.Fatal(err)
 			}

@@ -11,7 +11,7 @@ import (
 
 	"farm/internal/testutil/tier"
 	"farm/internal/work/warning"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -247,7 +247,7 @@ func testUndo(x teller) {
 	x.expect("n", []int{0, 0}, "u0", "u1")
 
 	x.must(x.step(v, "covered", "n++"))
-	for range scheduler.HistoryVersions { // in the end, the history has no trace of the step
+	for range record.HistoryVersions { // in the end, the history has no trace of the step
 		x.exec("u1", "d++", "")
 		_, err = v.Undo(x.ctx, "covered")
 		x.fails(err, tasks.ErrConflict, "later work")

@@ -17,7 +17,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -157,7 +157,7 @@ func testMessages(x teller) {
 	}
 	x.expect("n", []int{40}, "tally")
 
-	x.exec("tally", fmt.Sprintf(`import "farm"; func Step(left int) { if n = left; left > 0 { farm.Send("tally", "Step", left-1) } }; Step(%d)`, scheduler.MaxDepth+2), "")
+	x.exec("tally", fmt.Sprintf(`import "farm"; func Step(left int) { if n = left; left > 0 { farm.Send("tally", "Step", left-1) } }; Step(%d)`, record.MaxDepth+2), "")
 	x.exec("tally", "farm.Wait(n == 0)", "")
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -44,7 +44,7 @@ func (w scriptedWorker) report(ending api.Ending, u *api.Usage) {
 func TestUsageReachesClients(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		n, ctx := startFakeNode(t, t.TempDir()), testContext(t)
-		eventually(t, "the newest level", func() bool { return n.store.Level() == scheduler.NewestLevel })
+		eventually(t, "the newest level", func() bool { return n.store.Level() == record.NewestLevel })
 		must := func(err error) {
 			t.Helper()
 			if err != nil {

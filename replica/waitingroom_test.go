@@ -9,13 +9,14 @@ import (
 	"farm/internal/testutil/tier"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A cancellation ends a submission that may wait for room, wherever the submission is at that moment.
 func TestCancelWhileWaitingForRoom(t *testing.T) {
 	tier.Nightly(t)
 	n := startNode(t, t.TempDir())
-	eventually(t, "the newest level", func() bool { return n.store.Level() == scheduler.NewestLevel })
+	eventually(t, "the newest level", func() bool { return n.store.Level() == record.NewestLevel })
 	submit := func(id string) *api.Call {
 		return &api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: id, Namespace: "full", Needs: []string{"absent"},
 			Work: &api.Work{Source: "1"}, RoomWait: int64(time.Hour)}}}
@@ -51,7 +52,7 @@ func TestCancelWhileWaitingForRoom(t *testing.T) {
 		return live
 	}
 	batch := make([]*api.Call, 1000)
-	for first := 0; first < scheduler.MaxNamespaceQueue; first += len(batch) {
+	for first := 0; first < record.MaxNamespaceQueue; first += len(batch) {
 		for i := range batch {
 			batch[i] = submit(fmt.Sprint("t", first+i))
 		}

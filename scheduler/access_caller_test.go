@@ -3,59 +3,64 @@ package scheduler
 import (
 	"slices"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // caller creates a token with the role call for acct-1 and acct-2.
 func (s *bank) caller(name string, methods ...string) string {
 	s.t.Helper()
-	s.state.Step(&RaiseLevel{finalAnswers})
-	return s.create(Grant{Name: name, Role: RoleCall, Namespaces: []string{"acct-1", "acct-2"}, Queues: []string{DefaultQueue}, Handlers: methods}, 0)
+	s.state.Step(&record.RaiseLevel{Level: since.FinalAnswers})
+	return s.create(record.Grant{Name: name, Role: record.RoleCall, Namespaces: []string{"acct-1", "acct-2"}, Queues: []string{record.DefaultQueue}, Handlers: methods}, 0)
 }
 
-func payment(id string) *Submit { return methodCall(id, "acct-1", "A.Pay", "") }
+func payment(id string) *record.Submit { return methodCall(id, "acct-1", "A.Pay", "") }
 
 func TestRoleCallNeedsTheLevel(t *testing.T) {
 	s := newBank(t)
-	s.want(Invalid, s.admin, &CreateToken{Grant: Grant{Name: "front", Key: testKey("front"), Role: RoleCall}})
+	s.want(record.Invalid, s.admin, &record.CreateToken{Grant: record.Grant{Name: "front", Key: testKey("front"), Role: record.RoleCall}})
 }
 
 func TestRoleCallOnlyCalls(t *testing.T) {
 	s := newBank(t)
 	front := s.caller("front", "A.Pay")
-	for name, change := range map[string]func(*Submit){
-		"method":     func(c *Submit) { c.Body = callBody("A.Tick") },
-		"namespace":  func(c *Submit) { c.Namespace = "acct-3" },
-		"queue":      func(c *Submit) { c.Options.Queue = "fast" },
-		"cell":       func(c *Submit) { c.Options = nil },
-		"change":     func(c *Submit) { c.Kind = Fork },
-		"job":        func(c *Submit) { c.Job = "job" },
-		"program":    func(c *Submit) { c.Options.Attached = programOf("v1") },
-		"files":      func(c *Submit) { c.Options.Attached = &Attachments{Shared: &programOf("v1").Program[0].Content} },
-		"retries":    func(c *Submit) { c.Retries = 1 },
-		"priority":   func(c *Submit) { c.Priority = 1 },
-		"delay":      func(c *Submit) { c.Delay = second },
-		"start":      func(c *Submit) { c.Options.At = second },
-		"dependency": func(c *Submit) { c.Options.After = []string{"other"} },
-		"unique key": func(c *Submit) { c.Options.Unique = &UniqueKey{Key: "fee", While: WhileQueued} },
-		"label":      func(c *Submit) { c.Options.Needs = append(c.Options.Needs, "label:a=b") },
-		"level":      func(c *Submit) { c.Options.Needs = append(c.Options.Needs, "level:99") },
-		"resources":  func(c *Submit) { c.Options.Requires = &Requirements{} },
-		"losses":     func(c *Submit) { c.Options.FailAfterLosses = -1 },
-		"ID":         func(c *Submit) { c.ID = TickID("fee", 1800000000*second) },
+	for name, change := range map[string]func(*record.Submit){
+		"method":    func(c *record.Submit) { c.Body = callBody("A.Tick") },
+		"namespace": func(c *record.Submit) { c.Namespace = "acct-3" },
+		"queue":     func(c *record.Submit) { c.Options.Queue = "fast" },
+		"cell":      func(c *record.Submit) { c.Options = nil },
+		"change":    func(c *record.Submit) { c.Kind = record.Fork },
+		"job":       func(c *record.Submit) { c.Job = "job" },
+		"program":   func(c *record.Submit) { c.Options.Attached = programOf("v1") },
+		"files": func(c *record.Submit) {
+			c.Options.Attached = &record.Attachments{Shared: &programOf("v1").Program[0].Content}
+		},
+		"retries":    func(c *record.Submit) { c.Retries = 1 },
+		"priority":   func(c *record.Submit) { c.Priority = 1 },
+		"delay":      func(c *record.Submit) { c.Delay = record.Second },
+		"start":      func(c *record.Submit) { c.Options.At = record.Second },
+		"dependency": func(c *record.Submit) { c.Options.After = []string{"other"} },
+		"unique key": func(c *record.Submit) { c.Options.Unique = &record.UniqueKey{Key: "fee", While: record.WhileQueued} },
+		"label":      func(c *record.Submit) { c.Options.Needs = append(c.Options.Needs, "label:a=b") },
+		"level":      func(c *record.Submit) { c.Options.Needs = append(c.Options.Needs, "level:99") },
+		"resources":  func(c *record.Submit) { c.Options.Requires = &record.Requirements{} },
+		"losses":     func(c *record.Submit) { c.Options.FailAfterLosses = -1 },
+		"ID":         func(c *record.Submit) { c.ID = record.TickID("fee", 1800000000*record.Second) },
 	} {
 		c := payment("pay")
 		change(c)
-		if r := s.state.Step(WithToken(front, c)); r.Code != Denied {
+		if r := s.state.Step(record.WithToken(front, c)); r.Code != record.Denied {
 			t.Errorf("%s: the result is %v", name, r)
 		}
 	}
 	c := payment("pay")
-	c.Timeout, c.Options.Key, c.Options.Within, c.Options.Keep = second, "ann", 60*second, 60*second
-	s.want(OK, front, c)
-	for _, other := range []Command{&Cancel{ID: "pay"}, &Retry{ID: "pay"}, &RemoveTask{ID: "pay"}, &PutSchedule{Name: "often", Task: payment("")}} {
-		s.want(Denied, front, other)
+	c.Timeout, c.Options.Key, c.Options.Within, c.Options.Keep = record.Second, "ann", 60*record.Second, 60*record.Second
+	s.want(record.OK, front, c)
+	for _, other := range []record.Command{&record.Cancel{ID: "pay"}, &record.Retry{ID: "pay"}, &record.RemoveTask{ID: "pay"}, &record.PutSchedule{Name: "often", Task: payment("")}} {
+		s.want(record.Denied, front, other)
 	}
-	if code := s.send("pay", methodCall("message", "acct-9", "A.Tick", "")); code != OK {
+	if code := s.send("pay", methodCall("message", "acct-9", "A.Tick", "")); code != record.OK {
 		t.Errorf("the limits of the caller apply to the method's message: %v", code)
 	}
 }
@@ -63,46 +68,46 @@ func TestRoleCallOnlyCalls(t *testing.T) {
 func TestRoleCallSeesOnlyItsCalls(t *testing.T) {
 	s := newBank(t)
 	front := s.caller("front", "*")
-	wide := s.create(Grant{Name: "wide", Role: RoleCall, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
-	s.want(OK, front, payment("pay"))
-	s.want(Duplicate, front, payment("pay"))
-	s.want(Denied, wide, payment("pay"))
+	wide := s.create(record.Grant{Name: "wide", Role: record.RoleCall, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
+	s.want(record.OK, front, payment("pay"))
+	s.want(record.Duplicate, front, payment("pay"))
+	s.want(record.Denied, wide, payment("pay"))
 
-	s.want(Conflict, s.admin, &HandOverToken{From: front, To: s.caller("narrow", "A.Tick")})
-	s.want(OK, s.admin, &HandOverToken{From: front, To: wide})
-	s.want(Duplicate, wide, payment("pay"))
+	s.want(record.Conflict, s.admin, &record.HandOverToken{From: front, To: s.caller("narrow", "A.Tick")})
+	s.want(record.OK, s.admin, &record.HandOverToken{From: front, To: wide})
+	s.want(record.Duplicate, wide, payment("pay"))
 
-	s.want(OK, s.web, &Submit{ID: "cell", Kind: Run, Namespace: "acct-1"})
-	s.want(Conflict, s.admin, &HandOverToken{From: s.web, To: wide})
-	s.want(Conflict, s.admin, &HandOverToken{From: s.ci, To: wide})
+	s.want(record.OK, s.web, &record.Submit{ID: "cell", Kind: record.Run, Namespace: "acct-1"})
+	s.want(record.Conflict, s.admin, &record.HandOverToken{From: s.web, To: wide})
+	s.want(record.Conflict, s.admin, &record.HandOverToken{From: s.ci, To: wide})
 }
 
 func TestFinalAnswerOutlastsItsToken(t *testing.T) {
 	for _, cause := range []string{insufficient, "call: panic: jammed"} {
 		s := newBank(t)
 		front := s.caller("front", "*")
-		s.want(OK, front, payment("final"))
-		s.report("final", Complete{Status: Failure, Cause: cause})
-		s.want(OK, s.web, payment("open"))
-		s.report("open", Complete{Status: Failure, Cause: cause})
-		s.want(OK, s.admin, &RemoveToken{front})
+		s.want(record.OK, front, payment("final"))
+		s.report("final", record.Complete{Status: record.Failure, Cause: cause})
+		s.want(record.OK, s.web, payment("open"))
+		s.report("open", record.Complete{Status: record.Failure, Cause: cause})
+		s.want(record.OK, s.admin, &record.RemoveToken{ID: front})
 
-		s.want(Conflict, s.admin, &Retry{ID: "final", Selected: true})
-		s.want(OK, s.admin, &Retry{ID: "open", Selected: true})
-		s.want(OK, s.admin, &Retry{ID: "final"})
+		s.want(record.Conflict, s.admin, &record.Retry{ID: "final", Selected: true})
+		s.want(record.OK, s.admin, &record.Retry{ID: "open", Selected: true})
+		s.want(record.OK, s.admin, &record.Retry{ID: "final"})
 	}
 }
 
 func TestDetachedErrorIsParkedButHeard(t *testing.T) {
-	for _, level := range []uint64{finalAnswers - 1, finalAnswers} {
+	for _, level := range []uint64{since.FinalAnswers - 1, since.FinalAnswers} {
 		s := newBank(t)
-		s.state.Step(&RaiseLevel{level})
+		s.state.Step(&record.RaiseLevel{Level: level})
 		c := payment("pay")
 		s.state.SetDetached(c)
-		s.want(OK, s.web, c)
-		s.report("pay", Complete{Status: Failure, Cause: insufficient})
+		s.want(record.OK, s.web, c)
+		s.report("pay", record.Complete{Status: record.Failure, Cause: insufficient})
 		heard, final := s.state.Task("pay").Heard()
-		if parked := s.state.Task("pay").parked(); parked != (level == finalAnswers) || !heard || final {
+		if parked := s.state.Task("pay").Parked(); parked != (level == since.FinalAnswers) || !heard || final {
 			t.Errorf("level %d: parked %v, heard %v, final %v", level, parked, heard, final)
 		}
 	}
@@ -112,31 +117,31 @@ func TestOnlyCommittedStateActsOutside(t *testing.T) {
 	for _, c := range []struct {
 		level      uint64
 		capability string // of the worker; the deployment needs it if it is a grant
-		second     TaskState
+		second     record.TaskState
 	}{
-		{committedSideEffects, "grant:read:prices", Running},
-		{committedSideEffects, "grant:network", Queued},
-		{committedSideEffects, "grant:write:mail", Queued},
-		{committedSideEffects, "no-sandbox:", Queued},
-		{committedSideEffects - 1, "grant:network", Running},
+		{since.CommittedSideEffects, "grant:read:prices", record.Running},
+		{since.CommittedSideEffects, "grant:network", record.Queued},
+		{since.CommittedSideEffects, "grant:write:mail", record.Queued},
+		{since.CommittedSideEffects, "no-sandbox:", record.Queued},
+		{since.CommittedSideEffects - 1, "grant:network", record.Running},
 	} {
 		t.Run(c.capability, func(t *testing.T) {
 			s := newBank(t)
-			s.state.Step(&RaiseLevel{c.level})
+			s.state.Step(&record.RaiseLevel{Level: c.level})
 			has := append(slices.Clone(runsEverything), c.capability)
 			slices.Sort(has)
-			s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: slices.Compact(has)})
+			s.want(record.OK, "", &record.WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: slices.Compact(has)})
 			deploy := deployCommand("acct-*", "v2", 1, "A.Pay")
-			if belongsToCode(c.capability) {
-				deploy.Deployment.Needs = []string{c.capability, programNeed}
+			if record.BelongsToCode(c.capability) {
+				deploy.Deployment.Needs = []string{c.capability, record.ProgramNeed}
 			}
-			s.want(OK, s.ci, deploy)
-			s.want(OK, s.web, payment("first"))
-			s.want(OK, s.web, payment("second"))
+			s.want(record.OK, s.ci, deploy)
+			s.want(record.OK, s.web, payment("first"))
+			s.want(record.OK, s.web, payment("second"))
 			s.wantState("second", c.second)
 			first := s.state.Task("first")
-			s.want(OK, "", &Complete{Task: "first", Attempt: first.Attempt, Worker: "n1", Incarnation: 2, Epoch: first.Epoch, Status: Success})
-			s.wantState("second", Running)
+			s.want(record.OK, "", &record.Complete{Task: "first", Attempt: first.Attempt, Worker: "n1", Incarnation: 2, Epoch: first.Epoch, Status: record.Success})
+			s.wantState("second", record.Running)
 		})
 	}
 }

@@ -1,11 +1,16 @@
 package scheduler
 
 import (
+	"math"
 	"slices"
 	"strings"
 
-	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
 	"farm/internal/work/names"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // Work passes from one token to another in three ways. In each, the new token must be able to submit that work itself.
@@ -21,175 +26,78 @@ import (
 // ones that have no unfinished work.
 const MaxPredecessors = 1000
 
-// HandOverToken revokes the token From if it still exists, and gives its tasks and all other lasting work to the
-// token To. It needs the level InheritedWork.
-type HandOverToken struct{ From, To string }
-
-// AppendTo implements Command.
-func (c *HandOverToken) AppendTo(b []byte) []byte {
-	return wire.AppendString(wire.AppendString(append(b, cmdHandOverToken), c.From), c.To)
-}
-
-const heirPrefix = "TH/"
-
-// handOvers knows the heirs of revoked tokens. It writes each change to the record TH/<heir>. That record outlasts
-// the heir, so that a later hand-over of the revoked heir includes the work that it had inherited.
-type handOvers struct {
-	rec          Records
-	predecessors map[string][]string // by heir, the oldest first; a list never changes
-	heirs        map[string]string   // by predecessor
-}
-
-func (h *handOvers) load(b []byte) error {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != recordVersion {
-		return &VersionError{"record of a hand-over", v, recordVersion}
-	}
-	h.index(r.String(), readStrings(r))
-	return r.Done()
-}
-
-func (h *handOvers) index(heir string, predecessors []string) {
-	h.predecessors[heir] = predecessors
-	for _, id := range predecessors {
-		h.heirs[id] = heir
-	}
-}
-
-func (h *handOvers) put(heir string, predecessors []string) {
-	h.remove(heir)
-	h.index(heir, predecessors)
-	h.rec.Put(heirPrefix+heir, appendStrings(wire.AppendString([]byte{recordVersion}, heir), predecessors))
-}
-
-func (h *handOvers) remove(heir string) {
-	for _, id := range h.predecessors[heir] {
-		delete(h.heirs, id)
-	}
-	delete(h.predecessors, heir)
-	h.rec.Delete(heirPrefix + heir)
-}
-
-// where returns the heirs for which keep returns true, sorted.
-func (h *handOvers) where(keep func(heir string) bool) (out []string) {
-	for heir := range h.predecessors { // sorted below
-		if keep(heir) {
-			out = append(out, heir)
-		}
-	}
-	slices.Sort(out)
-	return out
-}
-
-// ownerOf returns the ID of the token that owns the work which the token by has requested.
-func (l *tokenList) ownerOf(by string) string {
-	if heir, ok := l.handOvers.heirs[by]; ok {
-		return heir
-	}
-	return by
-}
-
-// inherits reports whether the token has received the work of the token by.
-func (t *Token) inherits(by string) bool { return slices.Contains(t.predecessors, by) }
-
-func (s *State) handOverToken(c *HandOverToken) Result {
-	if r := s.access.handOverAllowed(c, s.moment()); r.Code != OK {
+func (s *State) handOverToken(c *record.HandOverToken) record.Result {
+	if r := s.access.HandOverAllowed(c, s.moment()); r.Code != record.OK {
 		return r
 	}
-	tokens := &s.access.tokens
-	heir := tokens.byID[c.To]
-	if r := s.couldSubmitWorkOf(heir, c.From); r.Code != OK {
+	tokens := &s.access.Tokens
+	heir := tokens.ByID[c.To]
+	if r := s.couldSubmitWorkOf(heir, c.From); r.Code != record.OK {
 		return r
 	}
 	busy := s.requesters(forPredecessors)
-	predecessors := trimPredecessors(slices.Concat(heir.predecessors, tokens.handOvers.predecessors[c.From], []string{c.From}), busy)
+	predecessors := trimPredecessors(slices.Concat(heir.Predecessors, tokens.HandOvers.Predecessors[c.From], []string{c.From}), busy)
 	if len(predecessors) > MaxPredecessors {
-		return refuse(Limit, "token %s would have unfinished work of more than %d earlier tokens, which is the limit: use another token", c.To, MaxPredecessors)
+		return record.Refuse(record.Limit, "token %s would have unfinished work of more than %d earlier tokens, which is the limit: use another token", c.To, MaxPredecessors)
 	}
-	if tokens.byID[c.From] != nil {
-		s.access.removeToken(&RemoveToken{c.From}, s.moment())
+	if tokens.ByID[c.From] != nil {
+		s.access.RemoveToken(&record.RemoveToken{ID: c.From}, s.moment())
 	}
-	tokens.inherit(*heir, c.From, predecessors)
-	tokens.forgetRevokedHeirs(busy)
+	tokens.Inherit(*heir, c.From, predecessors)
+	tokens.ForgetRevokedHeirs(busy)
 	for _, x := range s.Schedules() {
 		if x.By == c.From {
 			s.giveSchedule(x, c.To)
 		}
 	}
-	s.access.audit(s.moment(), adminEvents, "token.handover", c.From, "to token "+c.To)
-	return Result{Code: OK}
-}
-
-// handOverAllowed checks the two tokens of a hand-over.
-func (a *accessControl) handOverAllowed(c *HandOverToken, at moment) Result {
-	heir, owner := a.tokens.byID[c.To], a.tokens.ownerOf(c.From)
-	switch {
-	case at.level < InheritedWork:
-		return refuse(Invalid, "handing over a token needs feature level %d: upgrade all nodes", InheritedWork)
-	case !ValidName(c.From): // includes the keys of nodes, whose IDs can return
-		return refuse(Invalid, "%.200q is not the ID of a token", c.From)
-	case heir == nil:
-		return refuse(NotFound, "there is no token %.200s", c.To)
-	case c.From == c.To:
-		return refuse(Invalid, "token %s cannot be handed over to itself", c.To)
-	case owner == c.To:
-		return Result{Code: Duplicate}
-	case owner != c.From:
-		return refuse(Conflict, "the work of token %s belongs to token %s: hand over that token", c.From, owner)
-	case c.From == a.actor:
-		return refuse(Conflict, "token %s cannot revoke itself: use another token with the role admin", c.From)
-	case heir.Expired(at.now):
-		return refuse(Conflict, "token %s has expired", c.To)
-	case heir.May(MayRun|MayCall).Code != OK:
-		return refuse(Conflict, `token %s has the role %s, which cannot own work: use the role run or admin, or "farm token remove"`, c.To, heir.Role)
-	}
-	return Result{Code: OK}
+	s.access.Audit(s.moment(), access.AdminEvents, "token.handover", c.From, "to token "+c.To)
+	return record.Result{Code: record.OK}
 }
 
 // couldSubmitWorkOf checks that a token has the rights for the lasting work of the token from.
-func (s *State) couldSubmitWorkOf(heir *Token, from string) Result {
+func (s *State) couldSubmitWorkOf(heir *record.Token, from string) record.Result {
 	for w := range s.lasting(forHeir) {
-		if s.access.tokens.ownerOf(w.by) != from {
+		if s.access.Tokens.OwnerOf(w.By) != from {
 			continue
 		}
-		if r := s.couldContinue(heir, &w); r.Code != OK {
-			r = refuse(Conflict, "the new token could not submit %s %s: %s", lastingNouns[w.kind], w.name, r.Detail)
-			r.Detail += w.howToStop()
+		if r := s.couldContinue(heir, &w); r.Code != record.OK {
+			r = record.Refuse(record.Conflict, "the new token could not submit %s %s: %s", record.LastingNouns[w.Kind], w.Name, r.Detail)
+			r.Detail += w.HowToStop()
 			return r
 		}
 	}
-	return Result{Code: OK}
+	return record.Result{Code: record.OK}
 }
 
 // couldContinue checks that a token has the rights for all that some work will run.
-func (s *State) couldContinue(heir *Token, w *lastingWork) Result {
-	switch t := w.task; {
+func (s *State) couldContinue(heir *record.Token, w *loops.LastingWork) record.Result {
+	switch t := w.Task; {
 	case t != nil:
-		return firstRefusal(heir.couldOwn(t), s.couldSubmit(heir, t.Kind, t.Namespace, t.Options))
-	case w.deployment != nil:
-		return s.permits(heir, &Deploy{Deployment: *w.deployment})
-	case w.job != nil:
-		return firstRefusal(heir.May(MayRun), heir.coversFold(w.job.Fold))
-	case w.step != nil && !w.step.needsItsToken():
-		return Result{Code: OK}
+		return record.FirstRefusal(heir.CouldOwn(t), s.couldSubmit(heir, t.Kind, t.Namespace, t.Options))
+	case w.Deployment != nil:
+		return s.permits(heir, &record.Deploy{Deployment: *w.Deployment})
+	case w.Job != nil:
+		return record.FirstRefusal(heir.May(record.MayRun), heir.CoversFold(w.Job.Fold))
+	case w.Step != nil && !w.Step.NeedsItsToken():
+		return record.Result{Code: record.OK}
 	}
-	r := heir.May(MayRun)
-	for _, namespace := range w.namespaces {
-		r = firstRefusal(r, s.couldSubmit(heir, Run, namespace, w.next.Options))
+	r := heir.May(record.MayRun)
+	for _, namespace := range w.Namespaces {
+		r = record.FirstRefusal(r, s.couldSubmit(heir, record.Run, namespace, w.Next.Options))
 	}
 	return r
 }
 
 // couldSubmit checks the allowances and the patterns of a token against a task. A deployed call needs no allowance.
-func (s *State) couldSubmit(t *Token, kind Kind, namespace string, o *TaskOptions) Result {
-	r := Result{Code: OK}
-	if !s.deployments.runsNoOwnCode(namespace, "", o, s.Level) {
-		r = s.access.mayStartKind(t, o, s.Level)
+func (s *State) couldSubmit(t *record.Token, kind record.Kind, namespace string, o *record.TaskOptions) record.Result {
+	r := record.Result{Code: record.OK}
+	if !s.deployments.RunsNoOwnCode(namespace, "", o, s.Level) {
+		r = s.access.MayStartKind(t, o, s.Level)
 	}
-	if r.Code != OK || t.Unrestricted() {
+	if r.Code != record.OK || t.Unrestricted() {
 		return r
 	}
-	return t.coversWork(kind, namespace, o)
+	return t.CoversWork(kind, namespace, o)
 }
 
 // trimPredecessors removes the oldest tokens that are not busy, until the list has at most MaxPredecessors. The newest
@@ -206,89 +114,231 @@ func trimPredecessors(list []string, busy map[string]bool) (kept []string) {
 	return kept
 }
 
-// inherit replaces a token by a copy with other predecessors, which include those of the token from.
-func (l *tokenList) inherit(heir Token, from string, predecessors []string) {
-	l.handOvers.remove(from)
-	l.handOvers.put(heir.ID, predecessors)
-	l.index(&heir)
-}
-
-// forgetRevokedHeirs removes the records of revoked heirs that have no unfinished work of a predecessor, so that their
-// number stays bounded.
-func (l *tokenList) forgetRevokedHeirs(busy map[string]bool) {
-	isBusy := func(id string) bool { return busy[id] }
-	unneeded := func(heir string) bool {
-		return l.byID[heir] == nil && !slices.ContainsFunc(l.handOvers.predecessors[heir], isBusy)
-	}
-	for _, heir := range l.handOvers.where(unneeded) {
-		l.handOvers.remove(heir)
-	}
-}
-
 // giveSchedule makes a token the owner of a schedule.
-func (s *State) giveSchedule(x *Schedule, token string) {
-	x.Task = s.access.handedTask(x, token, s.Level)
+func (s *State) giveSchedule(x *record.Schedule, token string) {
+	x.Task = s.access.HandedTask(x, token, s.Level)
 	x.By, x.Problem = token, ""
-	s.schedules.put(x)
-}
-
-// takesOverSchedule reports whether the actor, which has repeated the client call for a schedule, becomes its token.
-func (a *accessControl) takesOverSchedule(x *Schedule, at moment) bool {
-	actor := a.token(a.actor)
-	if at.level < InheritedWork || actor == nil || x.By == "" {
-		return false
-	}
-	owner, r := a.validToken(x.By, at.now)
-	return r.Code != OK || actor.replaces(owner)
-}
-
-// replaces reports whether the token is newer than another one, has the same rights and lasts at least as long. A
-// schedule then loses nothing with it, and never returns to the other one.
-func (t *Token) replaces(old *Token) bool {
-	expiresLater := old.Expires != 0 && t.Expires >= old.Expires
-	lasts := t.Expires == 0 || expiresLater
-	return t.Created > old.Created && lasts && t.sameRights(&old.Grant)
-}
-
-func (g *Grant) sameRights(o *Grant) bool {
-	same := func(a, b []string) bool {
-		return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
-	}
-	return g.Role == o.Role && same(g.Allow, o.Allow) && same(g.Namespaces, o.Namespaces) && same(g.Queues, o.Queues) && same(g.Handlers, o.Handlers)
-}
-
-// orphaned reports whether the token of a task was revoked, and has no heir.
-func (a *accessControl) orphaned(t *TaskRecord, at moment) bool {
-	if at.level < InheritedWork || t.By == "" {
-		return false
-	}
-	_, r := a.tokenOfWork(t.By, at.now, at.level)
-	return r.Code != OK
+	s.schedules.Put(x)
 }
 
 // mayRunAgain checks that a token with patterns can retry a task: its own, or one that it has inherited or can adopt.
-func (s *State) mayRunAgain(t *Token, x *TaskRecord) Result {
-	if !t.inherits(x.By) && !s.access.orphaned(x, s.moment()) {
-		return t.owns("task", x.ID, x.By)
+func (s *State) mayRunAgain(t *record.Token, x *record.Task) record.Result {
+	if !t.Inherits(x.By) && !s.access.Orphaned(x, s.moment()) {
+		return t.Owns("task", x.ID, x.By)
 	}
-	r := firstRefusal(t.CoversTask(x), t.coversWork(x.Kind, x.Namespace, x.Options))
+	r := record.FirstRefusal(t.CoversTask(x), t.CoversWork(x.Kind, x.Namespace, x.Options))
 	if x.Job == "" {
 		return r
 	}
-	return firstRefusal(r, t.CoversJob(s.Job(x.Job)))
+	return record.FirstRefusal(r, t.CoversJob(s.Job(x.Job)))
 }
 
 // adoptIfOrphaned gives a task that the actor retries to that token, if the task's own token was revoked. The task
 // that begins a fold stays with its job, which recognises it by their common token.
-func (s *State) adoptIfOrphaned(t *TaskRecord) {
-	if s.access.actor == "" || !s.access.orphaned(t, s.moment()) {
+func (s *State) adoptIfOrphaned(t *record.Task) {
+	if s.access.Actor == "" || !s.access.Orphaned(t, s.moment()) {
 		return
 	}
 	if job, ok := strings.CutSuffix(t.ID, names.BeginSuffix); ok && s.Job(job) != nil {
 		return
 	}
-	t.By = s.access.actor
-	if leadsToMachineCode(t.Options) { // the revoked token has chosen the work
-		t.Options.outsiders |= outsiderChose
+	t.By = s.access.Actor
+	if record.LeadsToMachineCode(t.Options) { // the revoked token has chosen the work
+		t.Options.Outsiders |= record.OutsiderChose
 	}
+}
+
+// PermitsSubtask checks that the workers of a task's ancestors let it use namespaces. worker is the token of the task's own
+// worker, or empty.
+func (s *State) PermitsSubtask(t *record.Task, worker string, namespaces ...string) record.Result {
+	k := t.Options.Confinement()
+	if k == nil {
+		return record.Result{Code: record.OK}
+	}
+	return k.With(s.Token(worker)).Covers(namespaces...)
+}
+
+// staysConfined checks the namespaces that a subtask names. It also checks those that the subtask would read through the
+// result of a dependency, or change through the fold of another job than its parent's.
+func (s *State) staysConfined(parent *record.Task, c *record.Submit) record.Result {
+	k := c.Options.Confinement()
+	if k == nil {
+		return record.Result{Code: record.OK}
+	}
+	names := append(c.Options.ImportNames(), c.Namespace)
+	if j := s.jobs.Open[c.Job]; j != nil && c.Job != parent.Job {
+		names = append(names, j.Fold)
+	}
+	for _, id := range c.Options.After[:min(len(c.Options.After), record.MaxAfter)] { // submitAllowed refuses more
+		if x := s.Task(id); x != nil {
+			names = append(names, x.Namespaces()...)
+		}
+	}
+	return k.Covers(names...)
+}
+
+// CanLend reports whether a command can start work that has another token than its client call.
+func CanLend(c record.Command) bool {
+	as, hasToken := c.(*record.As)
+	return hasToken && rowOf(as.Command).canLend()
+}
+
+// LendingAllowed is the check that a leader makes before the log while the farm is below the level NotedOutsiders. It
+// refuses to start the programs and commands of another token that may do without the sandbox. farm permits that only to
+// administrators.
+func (s *State) LendingAllowed(actor string, c record.Command) record.Result {
+	work := rowOf(c).workStarted(s, c)
+	owner, o := work.owner, work.options
+	own := actor == "" || owner == "" || owner == actor
+	if s.Level >= since.NotedOutsiders || own || o.WorkKind().Right != kinds.ByAllowance {
+		return record.Result{Code: record.OK}
+	}
+	if t := s.Token(owner); t != nil && t.May(record.MayManage).Code != record.OK {
+		return record.Result{Code: record.OK}
+	}
+	return record.Refuse(record.Denied, "token %s cannot start %s with the rights of token %s, which may do without the sandbox: use that token, "+
+		"or wait until all nodes are upgraded to feature level %d", actor, o.WorkKind().Name.Plural(), owner, since.NotedOutsiders)
+}
+
+// Lasting work is everything in memory that can still run or create tasks after its command. It
+// keeps a token, code and files for that. So whoever takes one of these away must look at all of it:
+// a deployment that drops a method, a hand-over that replaces a token, a restore that ends a key.
+// These checks read one list, and the table lastingChecks says which kinds each of them gets.
+
+// lastingCheck is a function that reads the list.
+type lastingCheck uint8
+
+const (
+	forCallers       lastingCheck = iota // findCaller: who needs a deployed method?
+	forHeir                              // couldSubmitWorkOf: what must the heir of a token be able to run?
+	forPredecessors                      // handOverToken: which revoked tokens must still lead to their heir?
+	forExpiredTokens                     // outdatedTokens: which expired tokens must stay?
+	forNodeKeys                          // keepRightsOfNodes: which keys of nodes must a restore keep as tokens?
+	forChunkUsers                        // ChunkUsers: who suffers from a lost chunk?
+	forHolds                             // liveHolds: how many references must a value have?
+	lastingCheckCount
+)
+
+// exempt means that a check never needs a kind. A comment beside it gives the reason.
+const exempt = math.MaxUint64
+
+// lastingChecks has the feature level from which each check gets each kind. A check that is no rule
+// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for an empty column.
+var lastingChecks = [lastingCheckCount][record.LastingKinds]uint64{
+	forCallers: {
+		record.LastingLoop:       since.LoopsAsCallers,
+		record.LastingStep:       exempt, // its parts are tasks, and a resumption checks each call
+		record.LastingDeployment: exempt, // it calls nothing by itself
+		record.LastingVersion:    exempt, // likewise
+		record.LastingSchedule:   record.FirstLevel,
+		record.LastingJob:        exempt, // the tasks of a job call no methods
+		record.LastingTask:       exempt, // findCaller gets the calls, which a switch needs anyway
+	},
+	forHeir: {
+		record.LastingLoop:       since.LastingTokens,
+		record.LastingStep:       exempt, // its parts are tasks, and a resumption checks each task
+		record.LastingDeployment: record.FirstLevel,
+		record.LastingVersion:    exempt, // a rollback has the token of its own client
+		record.LastingSchedule:   record.FirstLevel,
+		record.LastingJob:        record.FirstLevel,
+		record.LastingTask:       record.FirstLevel,
+	},
+	forPredecessors: {
+		record.LastingLoop:       record.FirstLevel,
+		record.LastingStep:       exempt, // its token has live tasks, or the step only waits for its client
+		record.LastingDeployment: record.FirstLevel,
+		record.LastingVersion:    exempt, // a rollback has the token of its own client
+		record.LastingSchedule:   exempt, // a hand-over writes the heir into each schedule
+		record.LastingJob:        record.FirstLevel,
+		record.LastingTask:       record.FirstLevel,
+	},
+	forExpiredTokens: {
+		record.LastingLoop:       since.LastingTokens,
+		record.LastingStep:       exempt, // it uses its token only for some entries after a command of that token
+		record.LastingDeployment: record.FirstLevel,
+		record.LastingVersion:    exempt, // a rollback has the token of its own client
+		record.LastingSchedule:   record.FirstLevel,
+		record.LastingJob:        since.LastingTokens, // its fold tasks have its token
+		record.LastingTask:       record.FirstLevel,
+	},
+	forNodeKeys: {
+		record.LastingLoop:       record.FirstLevel,
+		record.LastingStep:       record.FirstLevel,
+		record.LastingDeployment: record.FirstLevel,
+		record.LastingVersion:    exempt, // a rollback has the token of its own client
+		record.LastingSchedule:   record.FirstLevel,
+		record.LastingJob:        record.FirstLevel,
+		record.LastingTask:       record.FirstLevel,
+	},
+	forChunkUsers: {
+		record.LastingLoop:       record.FirstLevel,
+		record.LastingStep:       record.FirstLevel,
+		record.LastingDeployment: record.FirstLevel,
+		record.LastingVersion:    record.FirstLevel,
+		record.LastingSchedule:   record.FirstLevel,
+		record.LastingJob:        exempt, // ChunkUsers reads its record, as for a finished job
+		record.LastingTask:       exempt, // likewise
+	},
+	forHolds: {
+		record.LastingLoop:       record.FirstLevel,
+		record.LastingStep:       record.FirstLevel,
+		record.LastingDeployment: record.FirstLevel,
+		record.LastingVersion:    record.FirstLevel,
+		record.LastingSchedule:   record.FirstLevel,
+		record.LastingJob:        record.FirstLevel,
+		record.LastingTask:       record.FirstLevel,
+	},
+}
+
+// lasting returns an iterator over the work that a check needs at the present level.
+func (s *State) lasting(check lastingCheck) func(yield func(loops.LastingWork) bool) {
+	return func(yield func(loops.LastingWork) bool) {
+		for kind, from := range lastingChecks[check] {
+			if s.Level >= from && !s.eachLasting(record.LastingKind(kind), yield) {
+				return
+			}
+		}
+	}
+}
+
+// eachLasting passes the work of one kind to yield, and returns false as soon as yield does.
+func (s *State) eachLasting(kind record.LastingKind, yield func(loops.LastingWork) bool) bool {
+	switch kind {
+	case record.LastingLoop:
+		return yieldEach(s.steps.Loops, (*loops.Step).AsLasting, yield)
+	case record.LastingStep:
+		return yieldEach(s.steps.Plain(), (*loops.Step).AsLasting, yield)
+	case record.LastingDeployment:
+		return yieldEach(s.deployments.Present, loops.LastingDeployment, yield)
+	case record.LastingVersion:
+		return yieldEach(s.deployments.Earlier(), loops.AsEarlierVersion, yield)
+	case record.LastingSchedule:
+		return yieldEach(s.Schedules(), loops.LastingSchedule, yield)
+	case record.LastingJob:
+		return yieldEach(s.OpenJobs(), loops.LastingJob, yield)
+	}
+	for _, e := range s.live.Entries {
+		if e.Task != nil && !yield(loops.LastingTask(e.Task)) {
+			return false
+		}
+	}
+	return true
+}
+
+func yieldEach[T any](list []T, describe func(T) loops.LastingWork, yield func(loops.LastingWork) bool) bool {
+	for _, x := range list {
+		if !yield(describe(x)) {
+			return false
+		}
+	}
+	return true
+}
+
+// requesters returns the tokens that have requested the work which a check needs.
+func (s *State) requesters(check lastingCheck) map[string]bool {
+	tokens := map[string]bool{}
+	for w := range s.lasting(check) {
+		tokens[w.By] = true
+	}
+	return tokens
 }

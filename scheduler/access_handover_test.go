@@ -8,60 +8,65 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // newHandOverState returns a secured farm at the level InheritedWork.
 func newHandOverState(t *testing.T) *securedState {
 	s := newSecuredState(t)
-	s.want(OK, "", &RaiseLevel{InheritedWork})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.InheritedWork})
 	return s
 }
 
 // runner creates a token with the role run for some namespaces, a moment after the previous one.
 func (s *securedState) runner(name string, lifetime int64, namespaces ...string) string {
 	s.t.Helper()
-	s.state.Advance(s.state.Clock + second)
-	return s.create(Grant{Name: name, Role: RoleRun, Namespaces: namespaces, Queues: allNames}, lifetime)
+	s.state.Advance(s.state.Clock + record.Second)
+	return s.create(record.Grant{Name: name, Role: record.RoleRun, Namespaces: namespaces, Queues: allNames}, lifetime)
 }
 
 func (s *securedState) startWorker() {
 	s.t.Helper()
-	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 1, Slots: 64})
+	s.want(record.OK, "", &record.WorkerUp{Worker: "n1", Node: "n1", Incarnation: 1, Slots: 64})
 }
 
-func scheduleIn(namespace string) *PutSchedule {
-	return &PutSchedule{Name: "nightly", CatchUp: CatchUpNone, Next: 1000 * second, Task: &Submit{Kind: Run, Namespace: namespace}}
+func scheduleIn(namespace string) *record.PutSchedule {
+	return &record.PutSchedule{Name: "nightly", CatchUp: record.CatchUpNone, Next: 1000 * record.Second, Task: &record.Submit{Kind: record.Run, Namespace: namespace}}
 }
 
 // childIn returns a submission for a report.
-func childIn(id, namespace string) *Submit { return &Submit{ID: id, Kind: Run, Namespace: namespace} }
+func childIn(id, namespace string) *record.Submit {
+	return &record.Submit{ID: id, Kind: record.Run, Namespace: namespace}
+}
 
 func TestHandOverKeepsAllWork(t *testing.T) {
 	for _, removedBefore := range []bool{false, true} {
 		s := newHandOverState(t)
 		old, heir := s.runner("old", 0, "a"), s.runner("heir", 0, "a")
-		for _, c := range []Command{&Submit{ID: "waiting", Kind: Run}, &Submit{ID: "delayed", Kind: Run, Delay: 10 * second},
-			&Submit{ID: "cancelled", Kind: Run}, &Cancel{"cancelled"}, &OpenJob{ID: "job"}, &Submit{ID: "job.0", Job: "job", Kind: Run}, scheduleIn("a")} {
-			s.want(OK, old, c)
+		for _, c := range []record.Command{&record.Submit{ID: "waiting", Kind: record.Run}, &record.Submit{ID: "delayed", Kind: record.Run, Delay: 10 * record.Second},
+			&record.Submit{ID: "cancelled", Kind: record.Run}, &record.Cancel{ID: "cancelled"}, &record.OpenJob{ID: "job"}, &record.Submit{ID: "job.0", Job: "job", Kind: record.Run}, scheduleIn("a")} {
+			s.want(record.OK, old, c)
 		}
-		s.want(Denied, heir, &Retry{ID: "cancelled"})
-		s.want(Denied, heir, &Submit{ID: "job.1", Job: "job", Kind: Run})
+		s.want(record.Denied, heir, &record.Retry{ID: "cancelled"})
+		s.want(record.Denied, heir, &record.Submit{ID: "job.1", Job: "job", Kind: record.Run})
 		if removedBefore {
-			s.want(OK, s.admin, &RemoveToken{old})
+			s.want(record.OK, s.admin, &record.RemoveToken{ID: old})
 		}
-		s.want(OK, s.admin, &HandOverToken{old, heir})
-		s.want(Duplicate, s.admin, &HandOverToken{old, heir})
-		s.want(Denied, old, &Submit{ID: "late", Kind: Run})
-		s.want(OK, heir, &Retry{ID: "cancelled"})
-		s.want(OK, heir, &Submit{ID: "job.1", Job: "job", Kind: Run})
-		s.want(OK, heir, &ChangeSchedule{Name: "nightly", Change: RunNow, ID: "1"})
-		s.state.Advance(s.state.Clock + 10*second)
+		s.want(record.OK, s.admin, &record.HandOverToken{From: old, To: heir})
+		s.want(record.Duplicate, s.admin, &record.HandOverToken{From: old, To: heir})
+		s.want(record.Denied, old, &record.Submit{ID: "late", Kind: record.Run})
+		s.want(record.OK, heir, &record.Retry{ID: "cancelled"})
+		s.want(record.OK, heir, &record.Submit{ID: "job.1", Job: "job", Kind: record.Run})
+		s.want(record.OK, heir, &record.ChangeSchedule{Name: "nightly", Change: record.RunNow, ID: "1"})
+		s.state.Advance(s.state.Clock + 10*record.Second)
 		s.startWorker()
-		for _, id := range []string{"waiting", "delayed", "cancelled", "job.0", "job.1", RunID("nightly", "1")} {
-			if x := s.succeed(id, childIn("child-"+id, "")); x.State != Succeeded {
+		for _, id := range []string{"waiting", "delayed", "cancelled", "job.0", "job.1", record.RunID("nightly", "1")} {
+			if x := s.succeed(id, childIn("child-"+id, "")); x.State != record.Succeeded {
 				t.Fatalf("task %s is %v: %q", id, x.State, x.Causes)
 			}
-			if x := s.succeed("child-"+id, childIn("grandchild-"+id, "a")); x.State != Succeeded {
+			if x := s.succeed("child-"+id, childIn("grandchild-"+id, "a")); x.State != record.Succeeded {
 				t.Errorf("the child of %s is %v: %q", id, x.State, x.Causes)
 			}
 		}
@@ -71,52 +76,52 @@ func TestHandOverKeepsAllWork(t *testing.T) {
 func TestHandOverGivesNoRights(t *testing.T) {
 	s := newHandOverState(t)
 	old, narrow := s.runner("old", 0, "a", "b"), s.runner("narrow", 0, "a")
-	reader := s.create(Grant{Name: "reader", Role: RoleRead, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
-	expired := s.runner("expired", second, "*")
-	s.state.Advance(s.state.Clock + second)
-	s.want(Denied, narrow, &HandOverToken{old, narrow})
-	s.want(Conflict, s.admin, &HandOverToken{old, reader})
-	s.want(Conflict, s.admin, &HandOverToken{old, expired})
-	s.want(Conflict, s.admin, &HandOverToken{s.admin, narrow})
-	s.want(NotFound, s.admin, &HandOverToken{old, "nobody"})
-	s.want(Invalid, s.admin, &HandOverToken{old, old})
-	s.want(Invalid, s.admin, &HandOverToken{"", narrow})
-	s.want(Invalid, s.admin, &HandOverToken{NodePrefix + "n1", narrow})
-	for _, work := range [][2]Command{
-		{&Submit{ID: "outside", Kind: Run, Namespace: "b"}, &Cancel{"outside"}},
-		{&OpenJob{ID: "folded", Fold: "b"}, &CancelJob{"folded"}},
-		{scheduleIn("b"), &ChangeSchedule{Name: "nightly", Change: Remove}},
+	reader := s.create(record.Grant{Name: "reader", Role: record.RoleRead, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
+	expired := s.runner("expired", record.Second, "*")
+	s.state.Advance(s.state.Clock + record.Second)
+	s.want(record.Denied, narrow, &record.HandOverToken{From: old, To: narrow})
+	s.want(record.Conflict, s.admin, &record.HandOverToken{From: old, To: reader})
+	s.want(record.Conflict, s.admin, &record.HandOverToken{From: old, To: expired})
+	s.want(record.Conflict, s.admin, &record.HandOverToken{From: s.admin, To: narrow})
+	s.want(record.NotFound, s.admin, &record.HandOverToken{From: old, To: "nobody"})
+	s.want(record.Invalid, s.admin, &record.HandOverToken{From: old, To: old})
+	s.want(record.Invalid, s.admin, &record.HandOverToken{From: "", To: narrow})
+	s.want(record.Invalid, s.admin, &record.HandOverToken{From: record.NodePrefix + "n1", To: narrow})
+	for _, work := range [][2]record.Command{
+		{&record.Submit{ID: "outside", Kind: record.Run, Namespace: "b"}, &record.Cancel{ID: "outside"}},
+		{&record.OpenJob{ID: "folded", Fold: "b"}, &record.CancelJob{ID: "folded"}},
+		{scheduleIn("b"), &record.ChangeSchedule{Name: "nightly", Change: record.Remove}},
 	} {
-		s.want(OK, old, work[0])
-		s.want(Conflict, s.admin, &HandOverToken{old, narrow})
-		s.want(OK, old, work[1])
+		s.want(record.OK, old, work[0])
+		s.want(record.Conflict, s.admin, &record.HandOverToken{From: old, To: narrow})
+		s.want(record.OK, old, work[1])
 	}
-	for _, c := range []Command{&Submit{ID: "inside", Kind: Run}, &OpenJob{ID: "plain"}, &Submit{ID: "plain.0", Job: "plain", Kind: Run, Namespace: "b"}, &Cancel{"plain.0"}} {
-		s.want(OK, old, c)
+	for _, c := range []record.Command{&record.Submit{ID: "inside", Kind: record.Run}, &record.OpenJob{ID: "plain"}, &record.Submit{ID: "plain.0", Job: "plain", Kind: record.Run, Namespace: "b"}, &record.Cancel{ID: "plain.0"}} {
+		s.want(record.OK, old, c)
 	}
-	s.want(OK, s.admin, &HandOverToken{old, narrow})
-	for _, c := range []Command{&Retry{ID: "outside"}, &RemoveTask{"outside"}, &OpenJob{ID: "folded"}, &Replace{Job: "folded"}, &Retry{ID: "plain.0"},
-		&Replace{Job: "plain", Task: "plain.0"}, &Submit{ID: "x", Kind: Run, Namespace: "b"}} {
-		s.want(Denied, narrow, c)
+	s.want(record.OK, s.admin, &record.HandOverToken{From: old, To: narrow})
+	for _, c := range []record.Command{&record.Retry{ID: "outside"}, &record.RemoveTask{ID: "outside"}, &record.OpenJob{ID: "folded"}, &record.Replace{Job: "folded"}, &record.Retry{ID: "plain.0"},
+		&record.Replace{Job: "plain", Task: "plain.0"}, &record.Submit{ID: "x", Kind: record.Run, Namespace: "b"}} {
+		s.want(record.Denied, narrow, c)
 	}
 	s.startWorker()
-	if x := s.succeed("inside", childIn("child", "b")); x.State != Failed {
+	if x := s.succeed("inside", childIn("child", "b")); x.State != record.Failed {
 		t.Errorf("an inherited task has kept a right of the revoked token: %v", x.State)
 	}
 }
 
 func TestHandOverWaitsForItsLevel(t *testing.T) {
 	s := newSecuredState(t)
-	s.want(OK, "", &RaiseLevel{InheritedWork - 1})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.InheritedWork - 1})
 	old, heir := s.runner("old", 0, "a"), s.runner("heir", 0, "a")
-	for _, c := range []Command{scheduleIn("a"), &Submit{ID: "t", Kind: Run, Namespace: "a"}, &Cancel{"t"}} {
-		s.want(OK, old, c)
+	for _, c := range []record.Command{scheduleIn("a"), &record.Submit{ID: "t", Kind: record.Run, Namespace: "a"}, &record.Cancel{ID: "t"}} {
+		s.want(record.OK, old, c)
 	}
-	s.want(Invalid, s.admin, &HandOverToken{old, heir})
-	s.want(OK, s.admin, &RemoveToken{old})
-	s.want(Duplicate, heir, scheduleIn("a"))
-	s.want(Denied, heir, &Retry{ID: "t"})
-	s.want(OK, s.admin, &Retry{ID: "t"})
+	s.want(record.Invalid, s.admin, &record.HandOverToken{From: old, To: heir})
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: old})
+	s.want(record.Duplicate, heir, scheduleIn("a"))
+	s.want(record.Denied, heir, &record.Retry{ID: "t"})
+	s.want(record.OK, s.admin, &record.Retry{ID: "t"})
 	if by := s.state.Task("t").By; by != old {
 		t.Errorf("the task belongs to %s", by)
 	}
@@ -125,37 +130,37 @@ func TestHandOverWaitsForItsLevel(t *testing.T) {
 func TestRetryAdoptsTheTaskOfARevokedToken(t *testing.T) {
 	s := newHandOverState(t)
 	old, next, foreign := s.runner("old", 0, "a", "b"), s.runner("next", 0, "a"), s.runner("foreign", 0, "c")
-	s.want(OK, old, &Submit{ID: "t", Kind: Run, Namespace: "a"})
-	s.want(OK, s.admin, &RemoveToken{old})
+	s.want(record.OK, old, &record.Submit{ID: "t", Kind: record.Run, Namespace: "a"})
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: old})
 	s.startWorker()
-	if x := s.succeed("t", childIn("child", "a")); x.State != Failed {
+	if x := s.succeed("t", childIn("child", "a")); x.State != record.Failed {
 		t.Fatalf("the task of a revoked token has submitted another: %v", x.State)
 	}
-	s.want(Denied, foreign, &Retry{ID: "t"})
-	s.want(OK, next, &Retry{ID: "t"})
-	if x := s.succeed("t", childIn("child", "b")); x.State != Failed {
+	s.want(record.Denied, foreign, &record.Retry{ID: "t"})
+	s.want(record.OK, next, &record.Retry{ID: "t"})
+	if x := s.succeed("t", childIn("child", "b")); x.State != record.Failed {
 		t.Fatalf("the task has a right that its new token lacks: %v", x.State)
 	}
-	s.want(OK, next, &Retry{ID: "t"})
-	if x := s.succeed("t", childIn("child", "a")); x.State != Succeeded || s.state.Task("child").By != next {
+	s.want(record.OK, next, &record.Retry{ID: "t"})
+	if x := s.succeed("t", childIn("child", "a")); x.State != record.Succeeded || s.state.Task("child").By != next {
 		t.Errorf("the task is %v: %q", x.State, x.Causes)
 	}
 }
 
 func TestRepeatedScheduleChangesItsToken(t *testing.T) {
-	const month = 30 * 24 * 3600 * second
+	const month = 30 * 24 * 3600 * record.Second
 	s := newHandOverState(t)
 	older := s.runner("older", 0, "a")
 	first := s.runner("first", month, "a")
 	shorter, wider, next := s.runner("shorter", month/2, "a"), s.runner("wider", 0, "a", "b"), s.runner("next", month, "a")
 	repeat := func(token, owner string) {
 		t.Helper()
-		code := Duplicate
+		code := record.Duplicate
 		if token == owner {
-			code = OK
+			code = record.OK
 		}
 		s.want(code, token, scheduleIn("a"))
-		if x := s.state.Schedule("nightly"); x.By != owner || x.Next != 1000*second {
+		if x := s.state.Schedule("nightly"); x.By != owner || x.Next != 1000*record.Second {
 			t.Errorf("after a request of %s, the schedule is %+v, want the token %s", token, x, owner)
 		}
 	}
@@ -165,8 +170,8 @@ func TestRepeatedScheduleChangesItsToken(t *testing.T) {
 	}
 	repeat(next, next)
 	repeat(first, next) // an old instance of the program restarts
-	s.want(OK, s.admin, &RemoveToken{next})
-	s.want(Denied, s.runner("foreign", 0, "c"), scheduleIn("a"))
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: next})
+	s.want(record.Denied, s.runner("foreign", 0, "c"), scheduleIn("a"))
 	repeat(shorter, shorter)
 	s.state.Advance(s.state.Clock + month)
 	repeat(wider, wider)
@@ -180,17 +185,17 @@ func TestHandOversFollowAModel(t *testing.T) {
 		valid, owner := map[string]bool{}, map[string]string{}
 		for i := range 5 {
 			id := s.runner(fmt.Sprint("t", i), 0, fmt.Sprint("n", i))
-			s.want(OK, id, &Submit{ID: id, Kind: Run})
+			s.want(record.OK, id, &record.Submit{ID: id, Kind: record.Run})
 			tokens, valid[id], owner[id] = append(tokens, id), true, id
 		}
 		for range 8 {
 			from, to := rapid.SampledFrom(tokens).Draw(r, "from"), rapid.SampledFrom(tokens).Draw(r, "to")
-			var c Command = &HandOverToken{from, to}
+			var c record.Command = &record.HandOverToken{From: from, To: to}
 			if from == to {
-				c = &RemoveToken{from}
+				c = &record.RemoveToken{ID: from}
 			}
 			possible := valid[to] && owner[from] == from
-			if got := s.state.Step(WithToken(s.admin, c)); (got.Code == OK) != possible {
+			if got := s.state.Step(record.WithToken(s.admin, c)); (got.Code == record.OK) != possible {
 				r.Fatalf("%+v: %+v", c, got)
 			}
 			s.state = mustLoad(s.state.settled())
@@ -207,8 +212,8 @@ func TestHandOversFollowAModel(t *testing.T) {
 		for _, task := range tokens {
 			for i, token := range tokens {
 				want := valid[token] && owner[task] == token
-				uses := s.state.PermitsNamespace(task, fmt.Sprint("n", i)).Code == OK
-				if cancels := s.state.Permits(token, &Cancel{task}).Code == OK; uses != want || cancels != want {
+				uses := s.state.PermitsNamespace(task, fmt.Sprint("n", i)).Code == record.OK
+				if cancels := s.state.Permits(token, &record.Cancel{ID: task}).Code == record.OK; uses != want || cancels != want {
 					r.Fatalf("task %s has the rights of token %s: %v, and belongs to it: %v; want %v", task, token, uses, cancels, want)
 				}
 			}
@@ -219,20 +224,20 @@ func TestHandOversFollowAModel(t *testing.T) {
 func TestPredecessorsAreBounded(t *testing.T) {
 	s := newHandOverState(t)
 	busy, heir := s.runner("busy", 0, "a"), s.runner("heir", 0, "a")
-	s.want(OK, busy, &Submit{ID: "t", Kind: Run})
+	s.want(record.OK, busy, &record.Submit{ID: "t", Kind: record.Run})
 	want := []string{busy}
-	s.want(OK, s.admin, &HandOverToken{busy, heir})
+	s.want(record.OK, s.admin, &record.HandOverToken{From: busy, To: heir})
 	for i := range MaxPredecessors + 1 {
 		want = append(want, fmt.Sprint("gone", i))
-		s.state.Step(&HandOverToken{want[len(want)-1], heir})
+		s.state.Step(&record.HandOverToken{From: want[len(want)-1], To: heir})
 	}
-	if got := mustLoad(s.state.settled()).Token(heir).predecessors; !slices.Equal(got, slices.Delete(want, 1, 3)) {
+	if got := mustLoad(s.state.settled()).Token(heir).Predecessors; !slices.Equal(got, slices.Delete(want, 1, 3)) {
 		t.Errorf("the heir has %d predecessors, first %q", len(got), got[:3])
 	}
-	s.want(OK, s.admin, &Cancel{"t"})
-	s.want(OK, s.admin, &RemoveToken{heir})
-	s.want(OK, s.admin, &HandOverToken{"other", s.admin})
-	if s.state.settled().Get(heirPrefix+heir) != nil {
+	s.want(record.OK, s.admin, &record.Cancel{ID: "t"})
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: heir})
+	s.want(record.OK, s.admin, &record.HandOverToken{From: "other", To: s.admin})
+	if s.state.settled().Get(access.HeirPrefix+heir) != nil {
 		t.Error("a revoked heir without work has kept its record")
 	}
 }
@@ -240,27 +245,27 @@ func TestPredecessorsAreBounded(t *testing.T) {
 // An expired token stays for as long as a task needs its rights, also an inherited task.
 func TestExpiredHeirKeepsItsWork(t *testing.T) {
 	s := newHandOverState(t)
-	old, heir := s.runner("old", 0, "a"), s.runner("heir", 10*second, "a")
-	s.want(OK, old, &Submit{ID: "t", Kind: Run})
-	s.want(OK, s.admin, &HandOverToken{old, heir})
-	s.state.Advance(s.state.Clock + 2*ExpiredTokenRetention)
+	old, heir := s.runner("old", 0, "a"), s.runner("heir", 10*record.Second, "a")
+	s.want(record.OK, old, &record.Submit{ID: "t", Kind: record.Run})
+	s.want(record.OK, s.admin, &record.HandOverToken{From: old, To: heir})
+	s.state.Advance(s.state.Clock + 2*record.ExpiredTokenRetention)
 	s.runner("any", 0, "b") // removes outdated tokens
 	s.startWorker()
-	if x := s.succeed("t", childIn("child", "a")); x.State != Succeeded {
+	if x := s.succeed("t", childIn("child", "a")); x.State != record.Succeeded {
 		t.Errorf("the task is %v: %q", x.State, x.Causes)
 	}
 }
 
 // The commands of a revoked token do not gain the right of their new token to run without the sandbox.
 func TestPassedWorkKeepsTheSandbox(t *testing.T) {
-	s, guest := farmWithGuest(t, InheritedWork)
-	owner := s.create(adminGrant("owner", testKey("owner")), 0)
-	for _, c := range []Command{commandTask("left", ""), &Cancel{"left"}, &ChangeSchedule{Name: "cron", Change: Remove}, commandSchedule()} {
-		s.want(OK, guest, c)
+	s, guest := farmWithGuest(t, since.InheritedWork)
+	owner := s.create(access.AdminGrant("owner", testKey("owner")), 0)
+	for _, c := range []record.Command{commandTask("left", ""), &record.Cancel{ID: "left"}, &record.ChangeSchedule{Name: "cron", Change: record.Remove}, commandSchedule()} {
+		s.want(record.OK, guest, c)
 	}
-	s.want(OK, s.admin, &RemoveToken{guest})
-	s.want(OK, owner, &Retry{ID: "left"})
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: guest})
+	s.want(record.OK, owner, &record.Retry{ID: "left"})
 	s.wantRequester("left", owner+kinds.WithOutsider)
-	s.want(OK, s.admin, &HandOverToken{guest, owner})
+	s.want(record.OK, s.admin, &record.HandOverToken{From: guest, To: owner})
 	s.wantRequester(s.fire(), owner+kinds.WithOutsider)
 }

@@ -1,41 +1,47 @@
 package scheduler
 
-import "testing"
+import (
+	"testing"
+
+	"farm/scheduler/internal/access"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
 
 func TestRenewedTokenKeepsItsWorkers(t *testing.T) {
 	s := newMachineState(t)
-	token := s.create(workerGrant("w", allNames, allNames), RenewedLifetime)
-	s.want(Invalid, s.admin, &RenewToken{token})
-	s.want(OK, "", &RaiseLevel{RenewedTokens})
-	s.want(OK, token, machineUp("m"))
-	s.want(OK, s.admin, &Submit{ID: "t", Kind: Run, Namespace: "a"})
+	token := s.create(workerGrant("w", allNames, allNames), record.RenewedLifetime)
+	s.want(record.Invalid, s.admin, &record.RenewToken{ID: token})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.RenewedTokens})
+	s.want(record.OK, token, machineUp("m"))
+	s.want(record.OK, s.admin, &record.Submit{ID: "t", Kind: record.Run, Namespace: "a"})
 	for range 3 {
-		s.state.Advance(s.state.Clock + RenewedLifetime - 1)
-		s.want(OK, s.admin, &RenewToken{token})
+		s.state.Advance(s.state.Clock + record.RenewedLifetime - 1)
+		s.want(record.OK, s.admin, &record.RenewToken{ID: token})
 	}
 	s.wantOn("m", "t")
 
-	s.state.Advance(s.state.Clock + RenewedLifetime)
+	s.state.Advance(s.state.Clock + record.RenewedLifetime)
 	s.wantOn("", "t")
-	s.want(Denied, token, machineUp("m"))
-	s.want(OK, s.admin, &RenewToken{token})
-	s.want(OK, token, machineUp("m"))
+	s.want(record.Denied, token, machineUp("m"))
+	s.want(record.OK, s.admin, &record.RenewToken{ID: token})
+	s.want(record.OK, token, machineUp("m"))
 
-	s.want(OK, s.admin, &RemoveToken{token})
-	s.want(NotFound, s.admin, &RenewToken{token})
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: token})
+	s.want(record.NotFound, s.admin, &record.RenewToken{ID: token})
 }
 
 func TestWhichTokensCanBeRenewed(t *testing.T) {
 	s := newMachineState(t)
-	s.want(OK, "", &RaiseLevel{RenewedTokens})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.RenewedTokens})
 	for _, token := range []string{
 		s.create(workerGrant("lasting", allNames, allNames), 0),
-		s.create(workerGrant("long", allNames, allNames), RenewedLifetime+1),
-		s.create(adminGrant("client", testKey("client")), second),
+		s.create(workerGrant("long", allNames, allNames), record.RenewedLifetime+1),
+		s.create(access.AdminGrant("client", testKey("client")), record.Second),
 	} {
-		s.want(Conflict, s.admin, &RenewToken{token})
+		s.want(record.Conflict, s.admin, &record.RenewToken{ID: token})
 	}
-	token := s.create(workerGrant("w", allNames, allNames), second)
-	s.want(Denied, token, &RenewToken{token})
-	s.want(Conflict, s.create(adminGrant("other", testKey("other")), 0), &RenewToken{token})
+	token := s.create(workerGrant("w", allNames, allNames), record.Second)
+	s.want(record.Denied, token, &record.RenewToken{ID: token})
+	s.want(record.Conflict, s.create(access.AdminGrant("other", testKey("other")), 0), &record.RenewToken{ID: token})
 }

@@ -1,94 +1,25 @@
 package scheduler
 
 import (
-	"fmt"
+	"cmp"
+	"encoding/binary"
+	"slices"
 
-	"farm/internal/base/text/unicode15"
-	"farm/internal/work/names"
+	"farm/internal/base/wire"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
-
-// Code is the kind of answer to a command.
-type Code uint8
-
-// The codes of a Result. All replicas give the same code for the same command.
-const (
-	OK        Code = iota + 1
-	Duplicate      // the task, job or worker exists already; the result describes it
-	NotFound       // the task, job, namespace or worker does not exist
-	Stale          // the attempt or incarnation is not the current one
-	Conflict       // the command contradicts the state, for example because a job is sealed
-	Limit          // a limit of the state is reached
-	Invalid        // the command breaks a rule that the client must keep
-	Missing        // a chunk to which the command refers is missing; send it and repeat the command
-	Denied         // the token of the client call is invalid or lacks a right
-)
-
-var codeNames = [...]string{"", "ok", "duplicate", "not found", "stale", "conflict", "limit", "invalid", "missing", "denied"}
-
-// String returns the code in words.
-func (c Code) String() string {
-	if int(c) < len(codeNames) {
-		return codeNames[c]
-	}
-	return fmt.Sprintf("code(%d)", uint8(c))
-}
-
-// Result is the answer to a command.
-type Result struct {
-	Code   Code
-	Detail string // explanation for people, if Code is neither OK nor Duplicate
-	Order  uint64 // TaskRecord.Order of the task
-	Full   bool   // with Limit: the submission or upload can succeed after others have ended
-	// Passing is set with Limit if the state is the reason, and not the command itself. Full implies it.
-	// With Missing it means that a report lacks no chunk, but must come again in a later log entry.
-	Passing bool
-	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed or its fold could not begin.
-	JobStopped bool
-	// Leftover is set with Conflict if only a failed loop whose namespaces were removed keeps an OpenStep from beginning anew.
-	Leftover bool
-	// Anew is set with Conflict if a step or loop does not fit its receipts.
-	Anew *Anew
-}
-
-// EffectKind is a kind of action that the leader must take after a command.
-type EffectKind uint8
-
-// The kinds of effects.
-const (
-	Assigned         EffectKind = iota + 1 // Task was assigned to Worker: send it
-	TaskEnded                              // Task became final: answer its waiting clients
-	StopTask                               // Task is running and must stop: tell Worker
-	Revoked                                // Task's attempt was revoked: tell Worker
-	ReportAccepted                         // Task's report was accepted: tell Worker
-	NamespaceRemoved                       // the namespace was removed, or its draft was dropped: workers must forget their copies
-	JobEnded                               // Job became final: answer its waiting clients
-	WorkerDismissed                        // the token of Worker has ended, so the worker was removed: end its session
-	Resumed                                // Task's lost attempt continues on Worker, which has returned
-	WorkerStopped                          // an operator has stopped Worker, so it was removed: tell it to end
-	SprintBegan                            // a loop has left its rounds to the leader, see State.Sprints
-	SprintDropped                          // the stretch of the sprint with the number Version is lost: tell its workers
-)
-
-// Effect is an action that the leader must take. The pointers refer to the state. Read them
-// before the next Step, under the lock of the state.
-type Effect struct {
-	Kind        EffectKind
-	Task        *TaskRecord
-	Worker      string // worker that has or had the attempt
-	Incarnation uint64
-	Attempt     uint32
-	Namespace   string
-	Version     uint64 // with ReportAccepted: version of the namespace after the task
-	Job         *Job
-}
 
 // Advance sets the clock to now (unix nanoseconds) and applies a portion of everything that is due. The
 // clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
-	s.entry = portionUse{order: s.Order}
-	s.pending.avoids = false
+	s.entry = record.PortionUse{Order: s.Order}
+	s.pending.Avoids = false
 	s.offerTurns()
-	s.pending.lag += max(now-s.Clock, 0) // until startDelayed has caught up
+	s.pending.Lag += max(now-s.Clock, 0) // until startDelayed has caught up
 	previous := s.Clock
 	s.Clock = max(s.Clock, now)
 	s.placement.SetTime(s.Clock)
@@ -99,10 +30,10 @@ func (s *State) Advance(now int64) {
 	} else {
 		s.applyDue(previous)
 	}
-	s.footholds.reviewDue(s.moment())
+	s.footholds.ReviewDue(s.moment())
 	s.assignReady()
-	s.blobs.chunks.removeOrphans()
-	s.memory.recountChanged(s.rec, s.Level)
+	s.blobs.Chunks.RemoveOrphans()
+	s.memory.RecountChanged(s.rec, s.Level)
 	if s.pause.removing {
 		s.reviewRemovals()
 	}
@@ -114,20 +45,20 @@ func (s *State) applyDue(previous int64) {
 	s.startDelayed()
 	s.endMemoryWaits(previous)
 	s.expireRatesAndLifetimes()
-	s.uniqueKeys.expire(s.Clock)
+	s.uniqueKeys.Expire(s.Clock)
 	s.expireTokens()
-	s.health.review(s.workers.list, s.Clock)
-	s.health.reviewCooldowns(s.Clock)
-	s.workers.expireUnseen(s.Clock)
+	s.health.Review(s.workers.List, s.Clock)
+	s.health.ReviewCooldowns(s.Clock)
+	s.workers.ExpireUnseen(s.Clock)
 	s.failOverdue()
 	s.cancelMoreCalls()
 	s.removeMore()
-	s.retention.expire(s.moment())
-	s.blobs.files.expireSpares(s.Clock, s.full != "")
-	s.blobs.chunks.expire(s.Clock)
+	s.retention.Expire(s.moment())
+	s.blobs.Files.ExpireSpares(s.Clock, s.full != "")
+	s.blobs.Chunks.Expire(s.Clock)
 	s.foldMore()
 	s.wakeSteps()
-	s.steps.journals.sweep(s.Clock)
+	s.steps.Journals.Sweep(s.Clock)
 	s.ledgers.Sweep()
 }
 
@@ -138,8 +69,8 @@ func (s *State) expireRatesAndLifetimes() {
 }
 
 func (s *State) expireTokens() {
-	if at := s.access.tokens.nextExpiry; at != 0 && at <= s.Clock {
-		s.access.tokens.findNextExpiry(s.Clock)
+	if at := s.access.Tokens.NextExpiry; at != 0 && at <= s.Clock {
+		s.access.Tokens.FindNextExpiry(s.Clock)
 		s.dismissWorkers()
 	}
 }
@@ -155,45 +86,45 @@ func (s *State) NextDeadline() (at int64) {
 			at = t
 		}
 	}
-	if t := s.delayed.first(); t != nil {
+	if t := s.delayed.First(); t != nil {
 		next(t.NotBefore)
 	}
-	if len(s.blobs.chunks.leasesByEnd) > 0 {
-		next(s.blobs.chunks.leasesByEnd[0].until)
+	if len(s.blobs.Chunks.LeasesByEnd) > 0 {
+		next(s.blobs.Chunks.LeasesByEnd[0].Until)
 	}
-	if t := s.deadlines.first(); t != nil {
+	if t := s.deadlines.First(); t != nil {
 		next(t.Deadline())
 	}
-	if due := s.retention.nextExpiry(s.moment()); due != 0 {
+	if due := s.retention.NextExpiry(s.moment()); due != 0 {
 		next(due)
 	}
 	if due := s.placement.NextDeadline(); due != 0 {
 		next(due)
 	}
-	if due := s.health.nextReview(); due != 0 {
+	if due := s.health.NextReview(); due != 0 {
 		next(due)
 	}
 	if due := s.nextMemoryReview(); due != 0 {
 		next(due)
 	}
-	if len(s.health.cooldowns) > 0 {
-		next(s.health.cooldowns[0].until)
+	if len(s.health.Cooldowns) > 0 {
+		next(s.health.Cooldowns[0].Until)
 	}
-	if s.workers.unseenEnd != 0 {
-		next(s.workers.unseenEnd)
+	if s.workers.UnseenEnd != 0 {
+		next(s.workers.UnseenEnd)
 	}
-	if s.access.tokens.nextExpiry != 0 {
-		next(s.access.tokens.nextExpiry)
+	if s.access.Tokens.NextExpiry != 0 {
+		next(s.access.Tokens.NextExpiry)
 	}
-	if spares := s.blobs.files.spares; len(spares) > 0 {
-		next(spares[0].until)
+	if spares := s.blobs.Files.Spares; len(spares) > 0 {
+		next(spares[0].Until)
 	}
-	s.steps.eachDeadline(next)
-	s.footholds.eachDeadline(next)
-	if due := s.steps.journals.nextExpiry(s.Clock); due != 0 {
+	s.steps.EachDeadline(next)
+	s.footholds.EachDeadline(next)
+	if due := s.steps.Journals.NextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
-	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.remains() || s.ledgers.NeedsSweep() {
+	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.Remains() || s.ledgers.NeedsSweep() {
 		next(s.Clock)
 	}
 	return at
@@ -203,153 +134,153 @@ func (s *State) NextDeadline() (at int64) {
 // has the reason; only a schedule that must wait records that. Call Advance before and Effects afterwards.
 //
 //nolint:gocyclo,funlen // one case for each command
-func (s *State) Step(c Command) Result {
-	if as, ok := c.(*As); ok {
+func (s *State) Step(c record.Command) record.Result {
+	if as, ok := c.(*record.As); ok {
 		return s.stepAs(as)
 	}
 	row := rowOf(c)
-	if r := s.pauseForCommand(row, c); r.Code != OK {
+	if r := s.pauseForCommand(row, c); r.Code != record.OK {
 		return r
 	}
-	if r := firstRefusal(s.roomForCommand(row, c), s.memoryForCommand(row, c)); r.Code != OK {
+	if r := record.FirstRefusal(s.roomForCommand(row, c), s.memoryForCommand(row, c)); r.Code != record.OK {
 		return r
 	}
-	if r := s.blobs.canHold(row.heldOptions(s, c), s.Level); r.Code != OK {
+	if r := s.blobs.CanHold(row.heldOptions(s, c), s.Level); r.Code != record.OK {
 		return r
 	}
-	var r Result
+	var r record.Result
 	switch c := c.(type) {
-	case *Submit:
-		r = s.submit(c, s.access.actor)
-	case *Complete:
+	case *record.Submit:
+		r = s.submit(c, s.access.Actor)
+	case *record.Complete:
 		r = s.complete(c)
-	case *Hear:
-		r = s.retention.hear(c)
-	case *Detach:
+	case *record.Hear:
+		r = s.retention.Hear(c)
+	case *record.Detach:
 		r = s.detach(c)
-	case *Cancel:
+	case *record.Cancel:
 		r = s.cancel(c)
-	case *Retry:
+	case *record.Retry:
 		r = s.retry(c)
-	case *RemoveTask:
+	case *record.RemoveTask:
 		r = s.discard(c)
-	case *PurgeTask:
+	case *record.PurgeTask:
 		r = s.purge(c)
-	case *Return:
+	case *record.Return:
 		s.correctEnd(c)
-		s.holders.followReturn(c, s.moment())
+		s.holders.FollowReturn(c, s.moment())
 		r = s.returnAttempts(c)
-	case *WorkerUp:
+	case *record.WorkerUp:
 		r = s.welcomeWorker(c)
-	case *WorkerLost:
-		s.holders.followLoss(c, s.moment())
-		r = s.loseResumably(c.Worker, func() Result { return s.workerLost(c) })
-	case *WorkerSilent:
-		r = s.loseResumably(c.Worker, func() Result { return s.workerSilent(c) })
-	case *WorkerHeard:
+	case *record.WorkerLost:
+		s.holders.FollowLoss(c, s.moment())
+		r = s.loseResumably(c.Worker, func() record.Result { return s.workerLost(c) })
+	case *record.WorkerSilent:
+		r = s.loseResumably(c.Worker, func() record.Result { return s.workerSilent(c) })
+	case *record.WorkerHeard:
 		r = s.workerHeard(c)
-	case *WorkerOffers:
-		r = s.workers.replaceOffer(c, s.Level)
-	case *OrderWorker:
+	case *record.WorkerOffers:
+		r = s.workers.ReplaceOffer(c, s.Level)
+	case *record.OrderWorker:
 		r = s.orderWorker(c)
-	case *WorkerHost:
+	case *record.WorkerHost:
 		r = s.setWorkerHost(c)
-	case *DrainWorker:
-		r = s.workers.drain(c)
-	case *WorkerSlots:
-		r = s.workers.setSlots(c)
-	case *OpenStep:
+	case *record.DrainWorker:
+		r = s.workers.Drain(c)
+	case *record.WorkerSlots:
+		r = s.workers.SetSlots(c)
+	case *record.OpenStep:
 		r = s.openStep(c)
-	case *ChangeStep:
+	case *record.ChangeStep:
 		r = s.changeStep(c)
-	case *AdvanceSprint:
-		r = s.steps.advanceSprint(c, s.moment())
-	case *StoreLoops:
-		r = s.steps.storeLoops(c, s.moment())
-	case *ReceiveFiles:
-		r = s.steps.receiveFiles(c, s.Level)
-	case *FreeFiles:
-		r = s.steps.reclaimer(&s.retention, s.full != "", s.moment()).freeFiles(c)
-	case *OpenJob:
+	case *record.AdvanceSprint:
+		r = s.steps.AdvanceSprint(c, s.moment())
+	case *record.StoreLoops:
+		r = s.steps.StoreLoops(c, s.moment())
+	case *record.ReceiveFiles:
+		r = s.steps.ReceiveFiles(c, s.Level)
+	case *record.FreeFiles:
+		r = retention.Reclaimer(&s.steps, &s.retention, s.full != "", s.moment()).FreeFiles(c)
+	case *record.OpenJob:
 		r = s.openJob(c)
-	case *SealJob:
+	case *record.SealJob:
 		r = s.sealJob(c)
-	case *CancelJob:
+	case *record.CancelJob:
 		r = s.cancelJob(c)
-	case *LimitJob:
+	case *record.LimitJob:
 		r = s.limitJob(c)
-	case *AttendJob:
+	case *record.AttendJob:
 		r = s.attendJob(c)
-	case *RaiseRetries:
+	case *record.RaiseRetries:
 		r = s.raiseRetries(c)
-	case *LimitFailures:
+	case *record.LimitFailures:
 		r = s.limitFailures(c)
-	case *SpeculateJob:
+	case *record.SpeculateJob:
 		r = s.speculateJob(c)
-	case *RemoveJob:
+	case *record.RemoveJob:
 		r = s.removeJob(c)
-	case *Replace:
+	case *record.Replace:
 		r = s.replace(c)
-	case *KeepReceipt:
+	case *record.KeepReceipt:
 		r = s.keepReceipt(c)
-	case *AdoptWork:
-		r = s.ledgers.adoptWork(s.moment())
-	case *Speculate:
+	case *record.AdoptWork:
+		r = s.ledgers.AdoptWork(s.moment())
+	case *record.Speculate:
 		r = s.speculate()
-	case *Tick:
-		r = Result{Code: OK}
-	case *FoundCluster:
+	case *record.Tick:
+		r = record.Result{Code: record.OK}
+	case *record.FoundCluster:
 		r = s.foundCluster(c)
-	case *Upload:
-		r = s.blobs.upload(c, &s.workers, s.Clock, s.Level)
-	case *EndUploads:
-		r = s.blobs.chunks.endUploads(s.Level)
-	case *FenceUploads:
-		r = s.blobs.chunks.raiseFence(c, s.Level)
-	case *SetQueue:
-		r = s.queues.setQueue(c, s.access.actor)
-	case *PutSchedule:
+	case *record.Upload:
+		r = s.blobs.Upload(c, &s.workers, s.Clock, s.Level)
+	case *record.EndUploads:
+		r = s.blobs.Chunks.EndUploads(s.Level)
+	case *record.FenceUploads:
+		r = s.blobs.Chunks.RaiseFence(c, s.Level)
+	case *record.SetQueue:
+		r = s.queues.SetQueue(c, s.access.Actor)
+	case *record.PutSchedule:
 		r = s.putSchedule(c)
-	case *ChangeSchedule:
+	case *record.ChangeSchedule:
 		r = s.changeSchedule(c)
-	case *FireSchedule:
+	case *record.FireSchedule:
 		r = s.fireSchedule(c)
-	case *Deploy:
+	case *record.Deploy:
 		r = s.deploy(c)
-	case *RemoveDeployment:
+	case *record.RemoveDeployment:
 		r = s.removeDeployment(c)
-	case *RaiseLevel:
+	case *record.RaiseLevel:
 		r = s.raiseLevel(c)
-	case *SetShift:
+	case *record.SetShift:
 		r = s.setShift(c)
-	case *SetFull:
+	case *record.SetFull:
 		r = s.setFull(c)
-	case *SetMemory:
-		r = s.memory.setMemory(c, s.rec, s.Level)
-	case *ConfirmBackup:
+	case *record.SetMemory:
+		r = s.memory.SetMemory(c, s.rec, s.Level)
+	case *record.ConfirmBackup:
 		r = s.confirmBackup(c)
-	case *EndPause:
+	case *record.EndPause:
 		r = s.endPause(c)
-	case *NodeStarted:
+	case *record.NodeStarted:
 		r = s.nodeStarted(c)
-	case *SaveCheckpoint:
+	case *record.SaveCheckpoint:
 		r = s.saveCheckpoint(c)
 	default:
 		r = s.stepAccess(c)
 	}
-	if r.Code == OK {
-		if s.access.trust.Stage != StageOpen { // an open farm has no audit log
+	if r.Code == record.OK {
+		if s.access.Trust.Stage != record.StageOpen { // an open farm has no audit log
 			row.auditCommand(s, c)
 		}
 		row.reviewPlaces(s, c)
-		s.holders.followObstacles(c, s.moment())
-		s.cutter.followCommand(c, s.moment())
-		s.footholds.followCommand(c, s.moment())
+		s.holders.FollowObstacles(c, s.moment())
+		s.cutter.FollowCommand(c, s.moment())
+		s.footholds.FollowCommand(c, s.moment())
 	}
 	s.assignReady()
-	s.blobs.chunks.removeOrphans()
-	s.memory.recountChanged(s.rec, s.Level)
-	isAccepted := r.Code == OK || r.Code == Duplicate
+	s.blobs.Chunks.RemoveOrphans()
+	s.memory.RecountChanged(s.rec, s.Level)
+	isAccepted := r.Code == record.OK || r.Code == record.Duplicate
 	if s.pause.on && isAccepted && row.duringPause(s, c) == removesInPause {
 		s.reviewRemovals()
 	}
@@ -358,7 +289,7 @@ func (s *State) Step(c Command) Result {
 
 // Effects returns the effects since the last call, in order. The slice is valid until the next
 // Step.
-func (s *State) Effects() []Effect {
+func (s *State) Effects() []record.Effect {
 	e := s.effects
 	// The rest of the array has the effects of the previous call, which would keep finished tasks and their log entries in memory.
 	clear(e[len(e):min(max(len(e), s.effectsTaken), cap(e))])
@@ -366,47 +297,122 @@ func (s *State) Effects() []Effect {
 	return e
 }
 
-func (s *State) emit(e Effect) { s.effects = append(s.effects, e) }
+func (s *State) emit(e record.Effect) { s.effects = append(s.effects, e) }
 
-// noRoom refuses a submission or an upload that can succeed after others have ended.
-func noRoom(format string, args ...any) Result {
-	r := crowded(format, args...)
-	r.Full = true
-	return r
-}
-
-// crowded refuses a command because of a limit that other work has reached. Unlike with noRoom, no node waits for a change.
-func crowded(format string, args ...any) Result {
-	r := refuse(Limit, format, args...)
-	r.Passing = true
-	return r
-}
-
-func refuse(c Code, format string, args ...any) Result {
-	return Result{Code: c, Detail: unicode15.Sprintf(format, args...)} // causes and problems store the text, and %q depends on the Go version
-}
-
-func (s *State) foundCluster(c *FoundCluster) Result {
+func (s *State) foundCluster(c *record.FoundCluster) record.Result {
 	switch {
-	case !ValidName(c.Cluster):
-		return refuse(Invalid, "a cluster id is not a name: %q", c.Cluster)
+	case !record.ValidName(c.Cluster):
+		return record.Refuse(record.Invalid, "a cluster id is not a name: %q", c.Cluster)
 	case s.cluster != "":
-		return Result{Code: Duplicate, Detail: s.cluster}
+		return record.Result{Code: record.Duplicate, Detail: s.cluster}
 	}
 	s.cluster = c.Cluster
-	s.rec.Put(pagesMark, []byte{recordVersion})
-	s.rec.Put(parkedMark, []byte{recordVersion})
-	return Result{Code: OK}
+	s.rec.Put(pagesMark, []byte{record.RecordVersion})
+	s.rec.Put(parkedMark, []byte{record.RecordVersion})
+	return record.Result{Code: record.OK}
 }
 
-// ValidName reports whether s is a valid name of a namespace, queue or worker: 1 to
-// MaxIDBytes letters, digits, '.', '_' and '-', beginning with a letter, digit or '_'.
-func ValidName(s string) bool { return names.Name.Valid(s) }
+// A client call that creates a task or job is repeatable through its ID. One that cancels, retries or removes something leaves
+// no such trace, so its client stores a receipt: a short note under a key of its choice, which no later client call can change.
+// The receipts of different tokens are separate. They form a ring, in which each new one displaces the oldest:
+//
+//	rq/k/<token>/<key>   the note
+//	rq/n/<slot>          the key of the record in that slot of the ring
+//	rq                   the number of receipts so far
 
-// validID reports whether a user can give a task or job this ID.
-func validID(id string, level uint64) bool {
-	if level < WideIDs {
-		return ValidName(id)
+// Limits of receipts.
+const (
+	MaxReceipts     = 100_000
+	MaxReceiptBytes = 128 // of a key, and of a note
+)
+
+const receiptCountKey = "rq"
+
+func receiptKey(token, key string) string { return "rq/k/" + token + "/" + key }
+
+// Receipt returns the note that a token has stored under a key, or "".
+func (s *State) Receipt(token, key string) string {
+	if b := s.rec.Get(receiptKey(token, key)); b != nil {
+		return string(b[1:])
 	}
-	return names.ID.Valid(id)
+	return ""
+}
+
+func (s *State) keepReceipt(c *record.KeepReceipt) record.Result {
+	switch {
+	case s.Level < since.Receipts:
+		return record.Refuse(record.Invalid, "the farm keeps receipts only from feature level %d on", since.Receipts)
+	case c.Key == "" || c.Note == "" || max(len(c.Key), len(c.Note)) > MaxReceiptBytes:
+		return record.Refuse(record.Invalid, "the key and the note of a receipt must have 1 to %d bytes", MaxReceiptBytes)
+	case s.Receipt(s.access.Actor, c.Key) != "":
+		return record.Result{Code: record.Duplicate}
+	}
+	count, err := blobs.ReadNumber(s.rec.Get(receiptCountKey))
+	if err != nil {
+		panic("scheduler: the number of receipts: " + err.Error())
+	}
+	slot := string(binary.BigEndian.AppendUint64([]byte("rq/n/"), count%MaxReceipts))
+	if oldest := s.rec.Get(slot); oldest != nil {
+		s.rec.Delete(string(oldest[1:]))
+	}
+	key := receiptKey(s.access.Actor, c.Key)
+	s.rec.Put(key, append([]byte{record.RecordVersion}, c.Note...))
+	s.rec.Put(slot, append([]byte{record.RecordVersion}, key...))
+	s.rec.Put(receiptCountKey, wire.AppendUint([]byte{record.RecordVersion}, count+1))
+	return record.Result{Code: record.OK}
+}
+
+// Observe sets the only observer. Queries do not use it, so they can run meanwhile.
+func (s *State) Observe(o retention.Observer) {
+	if o == nil {
+		o = retention.NoObserver{}
+	}
+	s.retention.Observer = o
+}
+
+// ListedBefore returns the IDs in one page of the list of finished tasks, the newest first. below is
+// math.MaxUint64 for the newest page, and then the previous value of next, which is 0 at the end.
+func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
+	list := retention.Lookup{From: &s.retention.Finished}
+	for n := min(below, s.retention.Finished.Next); n > s.retention.Finished.First; {
+		n--
+		if l := list.At(n); l.IsTask() {
+			ids = append(ids, l.ID)
+		}
+		if n%retention.PageEntries == 0 {
+			return ids, n
+		}
+	}
+	return ids, 0
+}
+
+// ShelvedFrom returns the IDs of some finished tasks on the shelves that have ended until a log time, the oldest first. from is
+// empty at first, and then the previous value of next, which is empty at the end.
+func (s *State) ShelvedFrom(from string, until int64) (ids []string, next string) {
+	for _, e := range s.retention.Shelves.TasksFrom(from, until, active.KeysPerScan) {
+		ids = append(ids, e.ID)
+		if len(ids) == active.KeysPerScan {
+			next = retention.KeyAfter(&e.Listed)
+		}
+	}
+	return ids, next
+}
+
+// KeptIDs returns the IDs of the finished tasks that are neither in the list nor on a shelf. A task can move from the
+// list to a shelf, and from both to these, but not back.
+func (s *State) KeptIDs() []string {
+	ids := make([]string, len(s.retention.Kept.ByExpiry))
+	for i, k := range s.retention.Kept.ByExpiry {
+		ids[i] = k.ID
+	}
+	return ids
+}
+
+// LiveAt returns the live task with the given Order, or nil.
+func (s *State) LiveAt(order uint64) *record.Task {
+	at, found := slices.BinarySearchFunc(s.live.Entries, order, func(e active.LiveEntry, order uint64) int { return cmp.Compare(e.Order, order) })
+	if !found {
+		return nil
+	}
+	return s.live.Entries[at].Task
 }

@@ -1,79 +1,216 @@
 package scheduler
 
-import "farm/internal/chunk"
+import (
+	"slices"
+	"strings"
 
-// blobStore holds all data that is too large for one record. A manifest stands for such a value, and
-// names its chunks. The store has two layers:
+	"farm/internal/chunk"
+	"farm/internal/work/kinds"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// A task, a job or a schedule holds its attachments while it can still run: a task until it succeeds, a
+// retry of its job replaces it, or it is removed; a job until it succeeds or expires. Their records keep
+// the manifests, so that a repeated client call can be compared. A task holds its output files until it is removed.
 //
-//   - chunks counts the references to each chunk. An upload has none, and a lease keeps it until a
-//     command refers to it. Items, undo records, waiting patches and large results pin chunks directly.
-//   - files counts the references to whole values: programs, attached files and output files. It pins
-//     the chunks of a value once, however many tasks, jobs and schedules hold that value.
-//
-// A command first checks that its values exist and fit, and adds references only after all its checks
-// have passed. A chunk that loses its last reference remains until the end of the command, which can
-// pin it again.
-type blobStore struct {
-	chunks *chunkStore
-	files  fileStore
+// A task does not hold what it gets from its job, because it runs only while that job is open. Nor does it hold
+// the program of its deployment, which holds the attachments of all its kept versions.
+
+// AttachmentsOf returns the attachments of a task together with those that it gets from its job or its deployment, or nil.
+func (s *State) AttachmentsOf(t *record.Task) *record.Attachments {
+	if d := t.Deployment(); d != nil {
+		if own := t.Options.Attached.OnlyInput(); own != nil {
+			return own.Inherit(d.Attached, t.Options.WorkKind())
+		}
+		return d.Attached
+	}
+	if t.Options == nil || t.Options.Work == "" || t.Job == "" {
+		return t.Options.AttachedOrNil()
+	}
+	j := s.Job(t.Job)
+	if j == nil || j.Created > t.Submitted { // a later job can have the same ID
+		return t.Options.Attached
+	}
+	return t.Options.Attached.Inherit(j.Attached, t.Options.WorkKind())
 }
 
-func newBlobStore(rec Records) blobStore {
-	chunks := &chunkStore{rec: rec, leases: map[chunk.Hash]*lease{}, uploaders: map[string]uint64{}}
-	return blobStore{chunks, fileStore{rec: rec, chunks: chunks}}
-}
-
-// upload stores a chunk. A worker never needs all that an uploader can have at once, so at this limit its oldest
-// chunks belong to attempts that have ended without a result, and upload drops them. A report that still
-// needs one of them gets the answer Missing.
-func (b *blobStore) upload(u *Upload, workers *workerList, now int64, level uint64) Result {
-	if u.inFile() {
-		if r := b.chunks.admitFile(u, level); r.Code != OK {
-			return r
+// withProgram returns a submission with all that follows from its program. A program that parent submits
+// inherits the attachments of parent that its job lacks too. A program for only one architecture needs that one.
+// A call of a deployed method has no program. parent can be nil.
+func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
+	if s.deployments.DeploymentFor(c) != nil {
+		return s.deployments.WithoutCode(c)
+	}
+	if c.Options == nil || c.Options.Work == "" || !c.Options.WorkKind().Has(kinds.Executables) {
+		return c
+	}
+	x, o := *c, *c.Options
+	x.Options = &o
+	if parent != nil && parent.Options.WorkKind() == o.WorkKind() {
+		from := parent.Options.Attached
+		if c.Job != parent.Job || parent.Deployment() != nil {
+			from = s.AttachmentsOf(parent)
+		}
+		o.Attached = o.Attached.Inherit(from, o.WorkKind())
+	}
+	if a := x.AttachmentsIn(s.jobs.Open[c.Job]); a != nil && len(a.Program) == 1 {
+		need := kinds.ArchCapability(a.Program[0].Arch)
+		if i, found := slices.BinarySearch(o.Needs, need); !found {
+			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
 		}
 	}
-	if u.size() == 0 && level >= StatedKinds {
-		return b.chunks.renew(u.Hash, now)
-	}
-	limit := uploadLimitsAt(level)
-	if level >= StatedKinds && b.chunks.uploaders[u.Owner]+limit.chunkBytes > limit.uploaderBytes && workers.get(u.Owner) != nil {
-		b.chunks.endOldestLeases(u.Owner, limit.uploaderBytes)
-	}
-	return b.chunks.upload(u, now, b.limitsFor(u.Owner, workers, level))
+	return &x
 }
 
-// limitsFor returns the limits up to which the farm accepts a chunk of an uploader. Many workers could fill
-// the space for unused chunks with the beginnings of their values, and then wait for each other. So the worker
-// that has sent the most can go beyond it.
-func (b *blobStore) limitsFor(owner string, workers *workerList, level uint64) uploadLimits {
-	busy := func(id string) bool {
-		w := workers.get(id)
-		return w != nil && w.Assigned() > 0 && !w.Silent()
+// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of the same report,
+// and can be nil.
+func attachmentsAllowed(b *blobs.Store, c *record.Submit, earlier *batch, level uint64) record.Result {
+	o := c.Options
+	if o.AttachedOrNil() == nil {
+		return record.Result{Code: record.OK}
 	}
-	limit := uploadLimitsAt(level)
-	if level < StatedKinds || b.chunks.leasedBytes+limit.chunkBytes <= limit.bytes || !busy(owner) {
-		return limit
+	added := &blobs.NewFiles{}
+	if earlier != nil {
+		added = &earlier.files
 	}
-	own := b.chunks.uploaders[owner]
-	for id, sent := range b.chunks.uploaders { // only maxima
-		ahead := sent > own || (sent == own && id < owner)
-		if ahead && busy(id) {
-			return limit
-		}
-	}
-	limit.bytes += limit.uploaderBytes
-	return limit
+	return b.AdmitAttachments(o.Attached, o.WorkKind(), added, level)
 }
 
-// patchAllowed checks a patch with items in chunks when it is submitted. The waiting task then
-// keeps the chunks.
-func (b *blobStore) patchAllowed(c *Submit, level uint64) Result {
-	x, err := DecodeDelta(c.Body)
-	if err != nil {
-		return refuse(Invalid, "the patch is malformed")
-	}
-	if r := x.check(MaxImportBytes, level); r.Code != OK {
+// jobWorkAllowed checks the kind and the attachments of a new job.
+func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
+	o := c.Options()
+	if r := record.FirstRefusal(s.access.KindAllowed(o, s.Level), c.Attached.PlainAllowed(s.Level)); r.Code != record.OK {
 		return r
 	}
-	return b.chunks.deltaExists(&x)
+	if c.Attached != nil && c.Attached.Input != nil {
+		return record.Refuse(record.Invalid, "a job cannot have input files: they belong to its tasks")
+	}
+	return s.blobs.AdmitAttachments(c.Attached, o.WorkKind(), &blobs.NewFiles{}, s.Level)
 }
+
+// keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
+func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
+	if c.Files == nil || level < since.AccountedFiles {
+		return false
+	}
+	return t.EndsWith(c.Status)
+}
+
+// userRecordsPerCall is the number of records that one call of ChunkUsers reads.
+const userRecordsPerCall = 256
+
+// userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
+var userPrefixes = []string{loops.JournalFilesPrefix, record.ShownPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+
+// ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as in "job render".
+// A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
+// empty after the last call.
+func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []string, next string) {
+	add := func(user string, values []*chunk.Manifest) {
+		for _, m := range values {
+			if m != nil && slices.ContainsFunc(m.Chunks, func(h chunk.Hash) bool { return chunks[h] }) {
+				users = append(users, user)
+				return
+			}
+		}
+	}
+	read := 0
+	for _, prefix := range userPrefixes {
+		s.rec.Scan(prefix, max(prefix, from), func(key string, b []byte) bool {
+			if read == userRecordsPerCall {
+				next = key
+				return false
+			}
+			read++
+			add(s.valuesOfRecord(prefix, key[len(prefix):], b))
+			return true
+		})
+		if next != "" {
+			return users, next
+		}
+	}
+	for w := range s.lasting(forChunkUsers) {
+		add(w.Label(), w.Held.Manifests())
+	}
+	return users, ""
+}
+
+// valuesOfRecord returns the values in chunks that a record keeps, and the name of their user.
+func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, values []*chunk.Manifest) {
+	namespace, _, _ := strings.Cut(name, "/")
+	switch prefix {
+	case loops.JournalFilesPrefix:
+		bundle := loops.ReadBundleRecord(b)
+		return "loop " + bundle.Loop, []*chunk.Manifest{&bundle.Files}
+	case "i/":
+		it, _ := namespaces.ReadItem(b)
+		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}
+	case record.ShownPrefix:
+		return "the history of namespace " + namespace, []*chunk.Manifest{namespaces.ShownItem(prefix+name, b).Manifest}
+	case loops.StagedPrefix:
+		member, c := loops.DecodeStaged(b)
+		for _, it := range c.Put {
+			values = append(values, it.Manifest)
+		}
+		return "the store of namespace " + member, values
+	case "u/", record.SavedPrefix:
+		for _, it := range namespaces.MustUndo(b).Previous {
+			values = append(values, it.Manifest)
+		}
+		return "the history of namespace " + namespace, values
+	case "h/", "j/":
+		if j := s.Job(name); !j.Released {
+			values = j.Attached.Manifests()
+		}
+		return "job " + name, values
+	}
+	t := s.Task(name)
+	if t.Job != "" {
+		return "job " + t.Job, keptValues(t, &s.checkpoints)
+	}
+	return "task " + name, keptValues(t, &s.checkpoints)
+}
+
+// keptValues returns the values in chunks that a task keeps. Some can be nil.
+func keptValues(t *record.Task, checkpoints *blobs.CheckpointList) []*chunk.Manifest {
+	values := append(checkpoints.FilesOf(t.ID), t.LargeResult, t.OutputFiles())
+	if t.Holds() {
+		values = append(values, t.Options.Attached.Manifests()...)
+	}
+	if t.Kind == record.PatchChunks && !t.State.Final() {
+		blobs.EachManifest(t.Body, func(m *chunk.Manifest) { values = append(values, m) })
+	}
+	return values
+}
+
+func maxDeltaAt(level uint64) uint64 {
+	if level < since.LargeVariables {
+		return record.EarlyValueBytes
+	}
+	return record.MaxDeltaBytes
+}
+
+// Renewable reports whether an Upload without bytes would extend the lease of a chunk.
+func (s *State) Renewable(h chunk.Hash) bool {
+	return s.Level >= since.StatedKinds && s.blobs.Chunks.Leases[h] != nil
+}
+
+// ChunkFileSize returns the size of a chunk that is stored in a file, and 0 for any other hash.
+func (s *State) ChunkFileSize(h chunk.Hash) uint64 {
+	return s.blobs.Chunks.Number(blobs.ChunkFileKey(h))
+}
+
+// UploadFence returns the lowest Upload.Ticket that the state accepts.
+func (s *State) UploadFence() uint64 { return s.blobs.Chunks.Number(record.FenceKey) }
+
+// RoomForUpload returns the refusal that an upload gets because of full disks, or the code OK.
+func (s *State) RoomForUpload(u *record.Upload) record.Result {
+	return s.roomForCommand(&uploadRules, u)
+}
+
+// FileSpace returns the present space for files.
+func (s *State) FileSpace() blobs.FileSpace { return blobs.FileSpace{Files: &s.blobs.Files} }

@@ -4,26 +4,28 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestChunkInAFile(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	h, other := chunk.Hash{1}, chunk.Hash{2}
 	for i, step := range []struct {
-		command Command
-		want    Code
+		command record.Command
+		want    record.Code
 	}{
-		{&RaiseLevel{ChunkFiles - 1}, OK},
-		{&Upload{Hash: h, FileBytes: 100, Ticket: 7}, Invalid},
-		{&FenceUploads{Below: 7}, Invalid},
-		{&RaiseLevel{ChunkFiles}, OK},
-		{&FenceUploads{Below: 7}, OK},
-		{&FenceUploads{Below: 3}, Duplicate},
-		{&Upload{Hash: other, FileBytes: 100, Ticket: 6}, Stale},
-		{&Upload{Hash: other, FileBytes: chunk.MaxBytes + 1, Ticket: 7}, Limit},
-		{&Upload{Hash: h, FileBytes: 100, Ticket: 7}, OK},
-		{&SetFull{"no space"}, OK},
-		{&Upload{Hash: other, FileBytes: 100, Ticket: 7}, Limit},
+		{&record.RaiseLevel{Level: since.ChunkFiles - 1}, record.OK},
+		{&record.Upload{Hash: h, FileBytes: 100, Ticket: 7}, record.Invalid},
+		{&record.FenceUploads{Below: 7}, record.Invalid},
+		{&record.RaiseLevel{Level: since.ChunkFiles}, record.OK},
+		{&record.FenceUploads{Below: 7}, record.OK},
+		{&record.FenceUploads{Below: 3}, record.Duplicate},
+		{&record.Upload{Hash: other, FileBytes: 100, Ticket: 6}, record.Stale},
+		{&record.Upload{Hash: other, FileBytes: chunk.MaxBytes + 1, Ticket: 7}, record.Limit},
+		{&record.Upload{Hash: h, FileBytes: 100, Ticket: 7}, record.OK},
+		{&record.SetFull{Reason: "no space"}, record.OK},
+		{&record.Upload{Hash: other, FileBytes: 100, Ticket: 7}, record.Limit},
 	} {
 		if r := s.Step(step.command); r.Code != step.want {
 			t.Fatalf("step %d: %v, want %v", i, r, step.want)
@@ -36,7 +38,7 @@ func TestChunkInAFile(t *testing.T) {
 	if err := s.CheckRecords(func() error { return nil }); err != nil {
 		t.Error(err)
 	}
-	s.Advance(UploadLease)
+	s.Advance(record.UploadLease)
 	if s.ChunkFileSize(h) != 0 || !s.Needed(h) || s.UploadFence() != 7 {
 		t.Errorf("after the lease the file has %d bytes, and the fence is %d", s.ChunkFileSize(h), s.UploadFence())
 	}
@@ -45,15 +47,15 @@ func TestChunkInAFile(t *testing.T) {
 func TestLongChunksNeedTheirLevel(t *testing.T) {
 	for _, c := range []struct {
 		level, size uint64
-		want        Code
+		want        record.Code
 	}{
-		{chunk.LongLevel - 1, 512<<10 + 1, Limit},
-		{chunk.LongLevel, 2 << 20, OK},
-		{chunk.LongLevel, 2<<20 + 1, Limit},
+		{chunk.LongLevel - 1, 512<<10 + 1, record.Limit},
+		{chunk.LongLevel, 2 << 20, record.OK},
+		{chunk.LongLevel, 2<<20 + 1, record.Limit},
 	} {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{c.level})
-		if r := s.Step(&Upload{FileBytes: c.size}); r.Code != c.want {
+		s.Step(&record.RaiseLevel{Level: c.level})
+		if r := s.Step(&record.Upload{FileBytes: c.size}); r.Code != c.want {
 			t.Errorf("level %d, %d bytes: %+v", c.level, c.size, r)
 		}
 	}

@@ -12,6 +12,10 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
 	"farm/internal/testutil/tier"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // bulk creates large values that need little memory, because they consist of the same chunk
@@ -25,14 +29,14 @@ type bulk struct {
 
 func newBulk(t *testing.T) *bulk {
 	b := &bulk{state: mustLoad(plainRecords{}), t: t}
-	b.state.Advance(second)
-	b.state.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	b.state.Advance(record.Second)
+	b.state.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	p := make([]byte, chunk.MaxBytes)
 	b.hash = chunk.HashOf(p)
-	if r := b.state.Step(&Upload{Hash: b.hash, Bytes: p}); r.Code != OK {
+	if r := b.state.Step(&record.Upload{Hash: b.hash, Bytes: p}); r.Code != record.OK {
 		t.Fatal(r)
 	}
-	b.complete("first", Delta{Put: []Item{{Key: "x", Manifest: b.manifest(1)}}}) // keeps the chunk
+	b.complete("first", record.Delta{Put: []record.Item{{Key: "x", Manifest: b.manifest(1)}}}) // keeps the chunk
 	return b
 }
 
@@ -41,18 +45,18 @@ func (b *bulk) manifest(parts int) *chunk.Manifest {
 }
 
 // complete runs a task that reports a change, and returns the task.
-func (b *bulk) complete(ns string, c Delta) *TaskRecord {
+func (b *bulk) complete(ns string, c record.Delta) *record.Task {
 	b.t.Helper()
 	b.tasks++
 	id := fmt.Sprint("t", b.tasks)
-	b.state.Step(&Submit{ID: id, Namespace: ns, Kind: Run})
+	b.state.Step(&record.Submit{ID: id, Namespace: ns, Kind: record.Run})
 	x, n := b.state.Task(id), b.state.Namespace(ns)
-	cmd := &Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Epoch: x.Epoch, BaseVersion: n.Version, Status: Success, Delta: c}
-	again, err := DecodeCommand(wire.NewReader(cmd.AppendTo(nil)))
+	cmd := &record.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Epoch: x.Epoch, BaseVersion: n.Version, Status: record.Success, Delta: c}
+	again, err := record.DecodeCommand(wire.NewReader(cmd.AppendTo(nil)))
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if r := b.state.Step(again); r.Code != OK {
+	if r := b.state.Step(again); r.Code != record.OK {
 		b.t.Fatal(r)
 	}
 	b.state.Effects()
@@ -60,52 +64,52 @@ func (b *bulk) complete(ns string, c Delta) *TaskRecord {
 }
 
 // patch submits a change as a patch.
-func (b *bulk) patch(ns string, c Delta) (Result, *TaskRecord) {
+func (b *bulk) patch(ns string, c record.Delta) (record.Result, *record.Task) {
 	b.tasks++
 	id := fmt.Sprint("t", b.tasks)
-	r := b.state.Step(&Submit{ID: id, Namespace: ns, Kind: PatchChunks, Body: c.Encode()})
+	r := b.state.Step(&record.Submit{ID: id, Namespace: ns, Kind: record.PatchChunks, Body: c.Encode()})
 	return r, b.state.Task(id)
 }
 
-func cause(x *TaskRecord) string { return strings.Join(x.Causes, " ") }
+func cause(x *record.Task) string { return strings.Join(x.Causes, " ") }
 
-const partsOf = earlyValueBytes / chunk.MaxBytes
+const partsOf = record.EarlyValueBytes / chunk.MaxBytes
 
 // TestLargeValueLimits checks the exact limits of a value, of a task's change, of an import and
 // of a namespace.
 func TestLargeValueLimits(t *testing.T) {
 	b := newBulk(t)
 	// With their keys, two values of half the limit exceed it.
-	if x := b.complete("a", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}, {Key: "l", Value: make([]byte, chunk.MaxBytes-2)}}}); x.State != Succeeded {
+	if x := b.complete("a", record.Delta{Put: []record.Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}, {Key: "l", Value: make([]byte, chunk.MaxBytes-2)}}}); x.State != record.Succeeded {
 		t.Errorf("as much as a task may put: %q", x.Causes)
 	}
-	if x := b.complete("a", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}, {Key: "l", Value: make([]byte, chunk.MaxBytes-1)}}}); x.State != Failed || !strings.Contains(cause(x), fmt.Sprintf("has %d bytes, the limit is %d", earlyValueBytes+1, earlyValueBytes)) {
+	if x := b.complete("a", record.Delta{Put: []record.Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}, {Key: "l", Value: make([]byte, chunk.MaxBytes-1)}}}); x.State != record.Failed || !strings.Contains(cause(x), fmt.Sprintf("has %d bytes, the limit is %d", record.EarlyValueBytes+1, record.EarlyValueBytes)) {
 		t.Errorf("a byte more than a task may put: %s %q", x.State, x.Causes)
 	}
-	if r, x := b.patch("b", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf)}}}); r.Code != OK || x.State != Succeeded {
+	if r, x := b.patch("b", record.Delta{Put: []record.Item{{Key: "k", Manifest: b.manifest(partsOf)}}}); r.Code != record.OK || x.State != record.Succeeded {
 		t.Errorf("the largest value: %v", r)
 	}
 	over := b.manifest(partsOf)
 	over.Size++
-	if r, _ := b.patch("b", Delta{Put: []Item{{Key: "k", Manifest: over}}}); r.Code != Limit || !strings.Contains(r.Detail, fmt.Sprint(earlyValueBytes)) {
+	if r, _ := b.patch("b", record.Delta{Put: []record.Item{{Key: "k", Manifest: over}}}); r.Code != record.Limit || !strings.Contains(r.Detail, fmt.Sprint(record.EarlyValueBytes)) {
 		t.Errorf("a larger value: %v", r)
 	}
-	four := Delta{}
+	four := record.Delta{}
 	for _, k := range []string{"k", "l", "m"} {
-		four.Put = append(four.Put, Item{Key: k, Manifest: b.manifest(partsOf)})
+		four.Put = append(four.Put, record.Item{Key: k, Manifest: b.manifest(partsOf)})
 	}
-	four.Put = append(four.Put, Item{Key: "n", Manifest: b.manifest(partsOf - 1)}, Item{Key: "o", Value: make([]byte, chunk.MaxBytes-5)})
-	if r, x := b.patch("c", four); r.Code != OK || x.State != Succeeded || b.state.Namespace("c").Bytes != MaxNamespaceBytes {
+	four.Put = append(four.Put, record.Item{Key: "n", Manifest: b.manifest(partsOf - 1)}, record.Item{Key: "o", Value: make([]byte, chunk.MaxBytes-5)})
+	if r, x := b.patch("c", four); r.Code != record.OK || x.State != record.Succeeded || b.state.Namespace("c").Bytes != record.MaxNamespaceBytes {
 		t.Fatalf("a full namespace: %v %q", r, x.Causes)
 	}
-	if x := b.complete("c", Delta{Put: []Item{{Key: "p"}}}); x.State != Failed || !strings.Contains(cause(x), fmt.Sprintf("would hold %d, the limit is %d", MaxNamespaceBytes+1, MaxNamespaceBytes)) {
+	if x := b.complete("c", record.Delta{Put: []record.Item{{Key: "p"}}}); x.State != record.Failed || !strings.Contains(cause(x), fmt.Sprintf("would hold %d, the limit is %d", record.MaxNamespaceBytes+1, record.MaxNamespaceBytes)) {
 		t.Errorf("more in a full namespace: %s %q", x.State, x.Causes)
 	}
-	if x := b.complete("c", Delta{Put: []Item{{Key: "l", Manifest: b.manifest(partsOf - 1)}}}); x.State != Succeeded {
+	if x := b.complete("c", record.Delta{Put: []record.Item{{Key: "l", Manifest: b.manifest(partsOf - 1)}}}); x.State != record.Succeeded {
 		t.Errorf("less in the place of more in a full namespace: %q", x.Causes)
 	}
 	four.Put[4].Value = append(four.Put[4].Value, 1)
-	if r, _ := b.patch("d", four); r.Code != Limit || !strings.Contains(r.Detail, fmt.Sprint(MaxImportBytes)) {
+	if r, _ := b.patch("d", four); r.Code != record.Limit || !strings.Contains(r.Detail, fmt.Sprint(record.MaxImportBytes)) {
 		t.Errorf("a larger import: %v", r)
 	}
 	if err := recountBulk(b); err != nil {
@@ -116,22 +120,22 @@ func TestLargeValueLimits(t *testing.T) {
 // recountBulk compares the number of references to the chunk with all records that refer to it.
 func recountBulk(b *bulk) error {
 	refs := uint64(0)
-	add := func(it Item) {
+	add := func(it record.Item) {
 		if it.Manifest != nil {
 			refs += uint64(len(it.Manifest.Chunks))
 		}
 	}
-	for name := range b.state.namespaces.byName {
-		b.state.StoredItems(name, 0, func(it Item, _ uint64) { add(it) })
+	for name := range b.state.namespaces.ByName {
+		b.state.StoredItems(name, 0, func(it record.Item, _ uint64) { add(it) })
 	}
 	b.state.rec.Scan("u/", "", func(_ string, rec []byte) bool {
-		for _, it := range mustUndo(rec).previous {
+		for _, it := range namespaces.MustUndo(rec).Previous {
 			add(it)
 		}
 		return true
 	})
-	if c, _ := b.state.blobs.chunks.count(b.hash); c.refs != refs {
-		return fmt.Errorf("%d references, counted %d", refs, c.refs)
+	if c, _ := b.state.blobs.Chunks.Count(b.hash); c.Refs != refs {
+		return fmt.Errorf("%d references, counted %d", refs, c.Refs)
 	}
 	return nil
 }
@@ -141,30 +145,30 @@ func TestMalformedManifests(t *testing.T) {
 	b := newBulk(t)
 	short := b.manifest(2)
 	short.Size--
-	for want, c := range map[string]Delta{
-		"have 1048576 bytes, not 1048575": {Put: []Item{{Key: "k", Manifest: short}}},
-		"has no parts":                    {Put: []Item{{Key: "k", Manifest: &chunk.Manifest{}}}},
-		"not in order":                    {Put: []Item{{Key: "k", Manifest: b.manifest(1)}, {Key: "k", Value: []byte("v")}}},
-		"not in parts":                    {Put: []Item{{Key: "k", Manifest: &chunk.Manifest{Size: 1, Chunks: make([]chunk.Hash, MaxChangeBytes/chunk.HashBytes)}}}},
+	for want, c := range map[string]record.Delta{
+		"have 1048576 bytes, not 1048575": {Put: []record.Item{{Key: "k", Manifest: short}}},
+		"has no parts":                    {Put: []record.Item{{Key: "k", Manifest: &chunk.Manifest{}}}},
+		"not in order":                    {Put: []record.Item{{Key: "k", Manifest: b.manifest(1)}, {Key: "k", Value: []byte("v")}}},
+		"not in parts":                    {Put: []record.Item{{Key: "k", Manifest: &chunk.Manifest{Size: 1, Chunks: make([]chunk.Hash, record.MaxChangeBytes/chunk.HashBytes)}}}},
 	} {
-		if x := b.complete("a", c); x.State != Failed || !strings.Contains(cause(x), want) {
+		if x := b.complete("a", c); x.State != record.Failed || !strings.Contains(cause(x), want) {
 			t.Errorf("%s: %s %q", want, x.State, x.Causes)
 		}
-		if r, _ := b.patch("a", c); r.Code != Limit && (r.Code != Invalid || !strings.Contains(r.Detail, want)) {
+		if r, _ := b.patch("a", c); r.Code != record.Limit && (r.Code != record.Invalid || !strings.Contains(r.Detail, want)) {
 			t.Errorf("%s: %v", want, r)
 		}
 	}
 	// The kind of a patch must fit its body.
-	x := Delta{Put: []Item{{Key: "k", Manifest: b.manifest(1)}}}
-	b.state.Step(&Submit{ID: "p", Namespace: "a", Kind: Patch, Body: x.Encode()})
-	if p := b.state.Task("p"); p.State != Failed {
+	x := record.Delta{Put: []record.Item{{Key: "k", Manifest: b.manifest(1)}}}
+	b.state.Step(&record.Submit{ID: "p", Namespace: "a", Kind: record.Patch, Body: x.Encode()})
+	if p := b.state.Task("p"); p.State != record.Failed {
 		t.Errorf("a plain patch with parts %s", p.State)
 	}
-	if r, _ := b.patch("a", Delta{Require: []Item{{Key: "k", Value: []byte("other")}}, Put: x.Put}); r.Code != OK {
+	if r, _ := b.patch("a", record.Delta{Require: []record.Item{{Key: "k", Value: []byte("other")}}, Put: x.Put}); r.Code != record.OK {
 		t.Error(r)
 	}
 	b.complete("b", x)
-	if b.state.namespaces.hasPrefix(&Item{Manifest: b.manifest(2)}, make([]byte, 10)) != true || b.state.namespaces.hasPrefix(&Item{Manifest: b.manifest(2)}, []byte{1}) {
+	if b.state.namespaces.HasPrefix(&record.Item{Manifest: b.manifest(2)}, make([]byte, 10)) != true || b.state.namespaces.HasPrefix(&record.Item{Manifest: b.manifest(2)}, []byte{1}) {
 		t.Error("how a value in parts begins")
 	}
 }
@@ -174,53 +178,53 @@ func TestMalformedManifests(t *testing.T) {
 func TestUploadLimits(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	n := uint64(0)
-	send := func(owner string, size int) Result {
+	send := func(owner string, size int) record.Result {
 		n++
 		b := binary.LittleEndian.AppendUint64(nil, n)
 		b = append(b, make([]byte, size-len(b))...)
-		return s.Step(&Upload{Owner: owner, Hash: chunk.HashOf(b), Bytes: b})
+		return s.Step(&record.Upload{Owner: owner, Hash: chunk.HashOf(b), Bytes: b})
 	}
-	refused := func(r Result, what string) {
+	refused := func(r record.Result, what string) {
 		t.Helper()
 		tooLarge := what == fmt.Sprint(chunk.MaxBytes) // the only limit for which no wait helps
-		if r.Code != Limit || !strings.Contains(r.Detail, what) || r.Full == tooLarge {
+		if r.Code != record.Limit || !strings.Contains(r.Detail, what) || r.Full == tooLarge {
 			t.Errorf("%v, want a limit that says %s", r, what)
 		}
 	}
-	if r := s.Step(&Upload{Owner: "a/b", Bytes: []byte("x")}); r.Code != Invalid {
+	if r := s.Step(&record.Upload{Owner: "a/b", Bytes: []byte("x")}); r.Code != record.Invalid {
 		t.Errorf("a bad owner: %v", r)
 	}
-	if r := s.Step(&Upload{}); r.Code != Invalid {
+	if r := s.Step(&record.Upload{}); r.Code != record.Invalid {
 		t.Errorf("an empty part: %v", r)
 	}
 	refused(send("w", chunk.MaxBytes+1), fmt.Sprint(chunk.MaxBytes))
-	if r := send("w", chunk.MaxBytes); r.Code != OK {
+	if r := send("w", chunk.MaxBytes); r.Code != record.OK {
 		t.Errorf("the largest part: %v", r)
 	}
 	// Pretend that the worker has uploaded more.
-	s.blobs.chunks.uploaders["w"] += MaxUploaderBytes - chunk.MaxBytes - 100
-	if r := send("w", 100); r.Code != OK {
+	s.blobs.Chunks.Uploaders["w"] += record.MaxUploaderBytes - chunk.MaxBytes - 100
+	if r := send("w", 100); r.Code != record.OK {
 		t.Errorf("as much as one may send: %v", r)
 	}
-	refused(send("w", 8), fmt.Sprint(MaxUploaderBytes))
-	s.blobs.chunks.leasedBytes = MaxUploadBytes - 100
-	if r := send("v", 100); r.Code != OK {
+	refused(send("w", 8), fmt.Sprint(record.MaxUploaderBytes))
+	s.blobs.Chunks.LeasedBytes = record.MaxUploadBytes - 100
+	if r := send("v", 100); r.Code != record.OK {
 		t.Errorf("as much as all may send: %v", r)
 	}
-	refused(send("u", 8), fmt.Sprint(uint64(MaxUploadBytes)))
+	refused(send("u", 8), fmt.Sprint(uint64(record.MaxUploadBytes)))
 	if !tier.IsNightly {
 		return
 	}
 	s = mustLoad(plainRecords{})
-	for range MaxUploads {
+	for range record.MaxUploads {
 		send("", 8)
 	}
-	refused(send("", 8), fmt.Sprint(MaxUploads))
-	s.Advance(UploadLease)
-	if k, size := s.Uploads(); k != 0 || size != 0 || len(s.blobs.chunks.uploaders) != 0 || len(s.settled()) != 1 {
+	refused(send("", 8), fmt.Sprint(record.MaxUploads))
+	s.Advance(record.UploadLease)
+	if k, size := s.Uploads(); k != 0 || size != 0 || len(s.blobs.Chunks.Uploaders) != 0 || len(s.settled()) != 1 {
 		t.Errorf("when their time is over, %d of %d bytes are left", k, size)
 	}
-	if r := send("", 8); r.Code != OK || s.NextDeadline() != 2*UploadLease {
+	if r := send("", 8); r.Code != record.OK || s.NextDeadline() != 2*record.UploadLease {
 		t.Errorf("afterwards: %v, next deadline %d", r, s.NextDeadline())
 	}
 }
@@ -234,15 +238,15 @@ func TestNeededChunks(t *testing.T) {
 	if b.state.Needed(b.hash) || !b.state.Needed(h) {
 		t.Error("what is there is needed, or what is not is not")
 	}
-	b.state.Step(&Upload{Hash: h, Bytes: p})
+	b.state.Step(&record.Upload{Hash: h, Bytes: p})
 	if b.state.Needed(h) {
 		t.Error("needed again at once")
 	}
-	b.state.Advance(b.state.Clock + UploadLease/2 + 1)
+	b.state.Advance(b.state.Clock + record.UploadLease/2 + 1)
 	if !b.state.Needed(h) {
 		t.Error("not needed although half its time is over")
 	}
-	b.state.Step(&Upload{Owner: "w", Hash: h, Bytes: p})
+	b.state.Step(&record.Upload{Owner: "w", Hash: h, Bytes: p})
 	if b.state.Needed(h) || b.state.Part(h) == nil || !bytes.Equal(b.state.Part(h), p) {
 		t.Error("needed after it was sent again")
 	}
@@ -252,7 +256,9 @@ func TestNeededChunks(t *testing.T) {
 // values in chunks. Versions whose values were removed cannot be restored.
 func TestHistoryInChunks(t *testing.T) {
 	b := newBulk(t)
-	third := func() Delta { return Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf / 3)}}} }
+	third := func() record.Delta {
+		return record.Delta{Put: []record.Item{{Key: "k", Manifest: b.manifest(partsOf / 3)}}}
+	}
 	restorable := func(want ...bool) {
 		t.Helper()
 		var is []bool
@@ -273,23 +279,23 @@ func TestHistoryInChunks(t *testing.T) {
 	restorable(true, true, true, true)
 	b.complete("a", third())
 	restorable(true, true, true, true, false)
-	b.complete("a", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}}})
+	b.complete("a", record.Delta{Put: []record.Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}}})
 	restorable(true, true, true, true, false, false)
-	b.complete("a", Delta{Put: []Item{{Key: "k", Value: []byte("small")}}})
+	b.complete("a", record.Delta{Put: []record.Item{{Key: "k", Value: []byte("small")}}})
 	restorable(true, true, false, false, false, false, false)
-	b.state.Step(&Submit{ID: "r", Namespace: "a", Kind: Restore, Body: RestoreBody(6)})
-	if it, _, _ := b.state.Stored("a", "k"); it.Manifest == nil || it.size() != earlyValueBytes-chunk.MaxBytes {
-		t.Errorf("restored to %d bytes, %q", it.size(), b.state.Task("r").Causes)
+	b.state.Step(&record.Submit{ID: "r", Namespace: "a", Kind: record.Restore, Body: record.RestoreBody(6)})
+	if it, _, _ := b.state.Stored("a", "k"); it.Manifest == nil || it.Size() != record.EarlyValueBytes-chunk.MaxBytes {
+		t.Errorf("restored to %d bytes, %q", it.Size(), b.state.Task("r").Causes)
 	}
 	restorable(true, true, true, false, false, false, false, false)
-	for i := range 2 * HistoryVersions {
-		b.complete("a", Delta{Put: []Item{{Key: "k", Value: []byte{byte(i)}}}})
+	for i := range 2 * record.HistoryVersions {
+		b.complete("a", record.Delta{Put: []record.Item{{Key: "k", Value: []byte{byte(i)}}}})
 	}
 	if err := recountBulk(b); err != nil {
 		t.Error(err)
 	}
-	if c, _ := b.state.blobs.chunks.count(b.hash); c.refs != 1 {
-		t.Errorf("%d references are left of a past that is over", c.refs)
+	if c, _ := b.state.blobs.Chunks.Count(b.hash); c.Refs != 1 {
+		t.Errorf("%d references are left of a past that is over", c.Refs)
 	}
 }
 
@@ -297,10 +303,10 @@ func TestHistoryInChunks(t *testing.T) {
 // limit.
 func TestForkInChunks(t *testing.T) {
 	b := newBulk(t)
-	b.patch("a", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf)}, {Key: "l", Value: []byte("v")}}})
+	b.patch("a", record.Delta{Put: []record.Item{{Key: "k", Manifest: b.manifest(partsOf)}, {Key: "l", Value: []byte("v")}}})
 	before := len(b.state.settled())
-	b.state.Step(&Submit{ID: "f", Namespace: "b", Kind: Fork, Body: ForkBody("a")})
-	if x := b.state.Task("f"); x.State != Succeeded || b.state.Namespace("b").Bytes != b.state.Namespace("a").Bytes {
+	b.state.Step(&record.Submit{ID: "f", Namespace: "b", Kind: record.Fork, Body: record.ForkBody("a")})
+	if x := b.state.Task("f"); x.State != record.Succeeded || b.state.Namespace("b").Bytes != b.state.Namespace("a").Bytes {
 		t.Fatalf("%s %q", x.State, x.Causes)
 	}
 	size := 0
@@ -328,27 +334,27 @@ func checkParts(s *State) error {
 			}
 		}
 	}
-	for name := range s.namespaces.byName {
-		s.StoredItems(name, 0, func(it Item, _ uint64) { add(it.Manifest) })
+	for name := range s.namespaces.ByName {
+		s.StoredItems(name, 0, func(it record.Item, _ uint64) { add(it.Manifest) })
 	}
 	s.rec.Scan("u/", "", func(_ string, rec []byte) bool {
-		for _, it := range mustUndo(rec).previous {
+		for _, it := range namespaces.MustUndo(rec).Previous {
 			add(it.Manifest)
 		}
 		return true
 	})
-	s.rec.Scan(shownPrefix, "", func(key string, rec []byte) bool {
-		add(shownItem(key, rec).Manifest)
+	s.rec.Scan(record.ShownPrefix, "", func(key string, rec []byte) bool {
+		add(namespaces.ShownItem(key, rec).Manifest)
 		return true
 	})
-	for _, t := range s.tasks.byID {
-		if t.Kind == PatchChunks {
-			eachManifest(t.Body, add)
+	for _, t := range s.tasks.ByID {
+		if t.Kind == record.PatchChunks {
+			blobs.EachManifest(t.Body, add)
 		}
 	}
 	files := s.liveHolds()
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		t := mustTask(rec)
+		t := record.MustTask(rec)
 		add(t.LargeResult)
 		files.addTask(t)
 		return true
@@ -356,59 +362,59 @@ func checkParts(s *State) error {
 	for _, h := range files {
 		add(h.manifest)
 	}
-	for _, x := range s.blobs.files.spares {
-		add(&x.manifest)
+	for _, x := range s.blobs.Files.Spares {
+		add(&x.Manifest)
 	}
 	there, stored, size := 0, 0, uint64(0)
 	owners := map[string]uint64{}
 	for _, p := range partPool {
-		c, ok := s.blobs.chunks.count(p.Hash)
-		l := s.blobs.chunks.leases[p.Hash]
+		c, ok := s.blobs.Chunks.Count(p.Hash)
+		l := s.blobs.Chunks.Leases[p.Hash]
 		wanted := refs[p.Hash] > 0 || l != nil
-		if ok != wanted || c.refs != refs[p.Hash] || (s.Part(p.Hash) != nil) != wanted || s.rec.Get(leaseKey(p.Hash)) != nil != (l != nil) {
-			return fmt.Errorf("part %q: %d references, counted %d, there %v, leased %v", p.Bytes, refs[p.Hash], c.refs, ok, l != nil)
+		if ok != wanted || c.Refs != refs[p.Hash] || (s.Part(p.Hash) != nil) != wanted || s.rec.Get(blobs.LeaseKey(p.Hash)) != nil != (l != nil) {
+			return fmt.Errorf("part %q: %d references, counted %d, there %v, leased %v", p.Bytes, refs[p.Hash], c.Refs, ok, l != nil)
 		}
 		if ok {
 			there++
-			if c.size != uint64(len(p.Bytes)) || !bytes.Equal(s.Part(p.Hash), p.Bytes) {
-				return fmt.Errorf("part %q is %q of %d bytes", p.Bytes, s.Part(p.Hash), c.size)
+			if c.Size != uint64(len(p.Bytes)) || !bytes.Equal(s.Part(p.Hash), p.Bytes) {
+				return fmt.Errorf("part %q is %q of %d bytes", p.Bytes, s.Part(p.Hash), c.Size)
 			}
 		}
 		if l != nil {
-			if c.refs > 0 || l.until <= s.Clock {
-				return fmt.Errorf("part %q has %d references and a lease until %d at %d", p.Bytes, c.refs, l.until, s.Clock)
+			if c.Refs > 0 || l.Until <= s.Clock {
+				return fmt.Errorf("part %q has %d references and a lease until %d at %d", p.Bytes, c.Refs, l.Until, s.Clock)
 			}
-			size += l.size
-			owners[l.owner] += l.size
+			size += l.Size
+			owners[l.Owner] += l.Size
 		}
 	}
 	s.rec.Scan("p/", "", func(string, []byte) bool { stored++; return true })
 	s.rec.Scan("c/", "", func(string, []byte) bool { stored++; return true })
-	if n, bytes := s.Uploads(); stored != 2*there || n != len(s.blobs.chunks.leasesByEnd) || bytes != size || !maps.Equal(owners, s.blobs.chunks.uploaders) {
-		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, len(s.blobs.chunks.leasesByEnd), size, n, s.blobs.chunks.uploaders, bytes)
+	if n, bytes := s.Uploads(); stored != 2*there || n != len(s.blobs.Chunks.LeasesByEnd) || bytes != size || !maps.Equal(owners, s.blobs.Chunks.Uploaders) {
+		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, len(s.blobs.Chunks.LeasesByEnd), size, n, s.blobs.Chunks.Uploaders, bytes)
 	}
 	return nil
 }
 
 func TestUploadWithoutBytesExtendsTheLease(t *testing.T) {
-	for level, renews := range map[uint64]bool{StatedKinds - 1: false, StatedKinds: true} {
+	for level, renews := range map[uint64]bool{since.StatedKinds - 1: false, since.StatedKinds: true} {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{level})
+		s.Step(&record.RaiseLevel{Level: level})
 		u, unknown := uploadOf("chunk"), chunk.Hash{1}
 		s.Step(u)
-		s.Advance(UploadLease - 1)
-		if r := s.Step(&Upload{Hash: u.Hash}); (r.Code == OK) != renews || s.Renewable(u.Hash) != renews {
+		s.Advance(record.UploadLease - 1)
+		if r := s.Step(&record.Upload{Hash: u.Hash}); (r.Code == record.OK) != renews || s.Renewable(u.Hash) != renews {
 			t.Errorf("level %d: %v", level, r)
 		}
-		if r := s.Step(&Upload{Hash: unknown}); r.Code == OK || s.Renewable(unknown) || !s.Needed(unknown) {
+		if r := s.Step(&record.Upload{Hash: unknown}); r.Code == record.OK || s.Renewable(unknown) || !s.Needed(unknown) {
 			t.Errorf("level %d, an unknown chunk: %v", level, r)
 		}
 		s = mustLoad(s.settled())
-		s.Advance(2*UploadLease - 2)
+		s.Advance(2*record.UploadLease - 2)
 		if (s.Part(u.Hash) != nil) != renews {
 			t.Errorf("level %d: the chunk is %q", level, s.Part(u.Hash))
 		}
-		s.Advance(2 * UploadLease)
+		s.Advance(2 * record.UploadLease)
 		if s.Part(u.Hash) != nil {
 			t.Errorf("level %d: the chunk has outlived its lease", level)
 		}

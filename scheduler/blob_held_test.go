@@ -9,48 +9,50 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // wideProgram returns the program v1 of a bank, with all else that a call can bring.
-func wideProgram() *Attachments {
+func wideProgram() *record.Attachments {
 	a := programOf("v1")
-	a.Program = append(a.Program, Executable{"arm64", *manifestOf("arm")})
+	a.Program = append(a.Program, record.Executable{Arch: "arm64", Content: *manifestOf("arm")})
 	a.Input, a.PlainInput = manifestOf("input"), manifestOf("plain")
 	return a
 }
 
-func wideCall(id, namespace string) *Submit {
+func wideCall(id, namespace string) *record.Submit {
 	c := methodCall(id, namespace, "A.Tick", "")
 	c.Options.Attached = wideProgram()
 	return c
 }
 
-func wideSchedule(namespace string) *PutSchedule {
-	return &PutSchedule{Name: "fee", CatchUp: CatchUpNone, Next: second, Task: wideCall("", namespace)}
+func wideSchedule(namespace string) *record.PutSchedule {
+	return &record.PutSchedule{Name: "fee", CatchUp: record.CatchUpNone, Next: record.Second, Task: wideCall("", namespace)}
 }
 
 // commandsWithValues returns commands that bring values to a namespace, in which the task "running" runs.
-func commandsWithValues(s *State, namespace string) []Command {
-	t, n := s.Task("running"), s.namespaces.get(namespace)
-	report := Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, BaseVersion: n.Version, Status: Success}
+func commandsWithValues(s *State, namespace string) []record.Command {
+	t, n := s.Task("running"), s.namespaces.Get(namespace)
+	report := record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, BaseVersion: n.Version, Status: record.Success}
 	sends, changes, returns := report, report, report
-	sends.Submits = []*Submit{wideCall("message", namespace)}
-	changes.Delta = Delta{Put: []Item{{Key: "v/x", Manifest: manifestOf("plain")}}}
+	sends.Submits = []*record.Submit{wideCall("message", namespace)}
+	changes.Delta = record.Delta{Put: []record.Item{{Key: "v/x", Manifest: manifestOf("plain")}}}
 	returns.LargeResult = manifestOf("arm")
-	program := &Attachments{Program: wideProgram().Program}
+	program := &record.Attachments{Program: wideProgram().Program}
 	deploy := deployCommand("new-*", "v1", 0, "A.Tick")
 	deploy.Deployment.Attached = program
 	p := s.Task("private")
-	attempt := CheckpointAccess{Task: p.ID, Attempt: p.Attempt, Worker: p.Worker, Incarnation: p.Incarnation}
-	return []Command{
+	attempt := record.CheckpointAccess{Task: p.ID, Attempt: p.Attempt, Worker: p.Worker, Incarnation: p.Incarnation}
+	return []record.Command{
 		wideCall("call", namespace), wideSchedule(namespace), deploy, &sends, &changes, &returns,
-		&Submit{ID: "set", Namespace: "empty", Kind: PatchChunks, Body: changes.Delta.Encode()},
-		(&Access{Writes: []Write{{Namespace: "empty", Delta: changes.Delta}}}).CommitTask("commit"),
-		&OpenJob{ID: "j", Work: string(kinds.Program), Attached: program},
-		&OpenStep{ID: "l", Group: []string{namespace, "other"}, Rounds: 2, Task: wideCall("", "")},
-		&OpenStep{ID: "s", Group: []string{namespace}, Resume: true, Task: wideCall("", "")},
-		&SaveCheckpoint{CheckpointAccess: attempt, Number: 1, Data: []byte("x"), Files: manifestOf("input")},
-		&Complete{Task: p.ID, Attempt: p.Attempt, Worker: p.Worker, Incarnation: p.Incarnation, Status: Success, Files: manifestOf("arm")},
+		&record.Submit{ID: "set", Namespace: "empty", Kind: record.PatchChunks, Body: changes.Delta.Encode()},
+		(&record.Access{Writes: []record.Write{{Namespace: "empty", Delta: changes.Delta}}}).CommitTask("commit"),
+		&record.OpenJob{ID: "j", Work: string(kinds.Program), Attached: program},
+		&record.OpenStep{ID: "l", Group: []string{namespace, "other"}, Rounds: 2, Task: wideCall("", "")},
+		&record.OpenStep{ID: "s", Group: []string{namespace}, Resume: true, Task: wideCall("", "")},
+		&record.SaveCheckpoint{CheckpointAccess: attempt, Number: 1, Data: []byte("x"), Files: manifestOf("input")},
+		&record.Complete{Task: p.ID, Attempt: p.Attempt, Worker: p.Worker, Incarnation: p.Incarnation, Status: record.Success, Files: manifestOf("arm")},
 	}
 }
 
@@ -77,18 +79,18 @@ func hasManifest(t reflect.Type, seen map[reflect.Type]bool) bool {
 func TestNoCommandHoldsAMissingChunk(t *testing.T) {
 	chunks := []string{"arm", "input", "plain"}
 	tried := map[reflect.Type]bool{}
-	for _, level := range []uint64{admittedValues - 1, admittedValues} {
+	for _, level := range []uint64{since.AdmittedValues - 1, since.AdmittedValues} {
 		for _, namespace := range []string{"acct-1", "log"} {
 			for _, lacking := range append([]string{"nothing"}, chunks...) {
 				s := newStepBank(t)
-				s.state.Step(&RaiseLevel{level})
+				s.state.Step(&record.RaiseLevel{Level: level})
 				for _, text := range slices.DeleteFunc(slices.Clone(chunks), func(text string) bool { return text == lacking }) {
-					s.want(OK, "", uploadOf(text))
+					s.want(record.OK, "", uploadOf(text))
 				}
-				s.want(OK, s.admin, methodCall("running", namespace, "A.Tick", "v1"))
-				s.want(OK, s.admin, &Submit{ID: "private", Kind: Run, Options: workOptions(kinds.Program, programOf("v1"))})
-				s.want(OK, s.admin, &OpenStep{ID: "s", Group: []string{namespace}})
-				s.want(OK, s.admin, &Submit{ID: "s-0", Namespace: namespace, Kind: Run, Step: "s"})
+				s.want(record.OK, s.admin, methodCall("running", namespace, "A.Tick", "v1"))
+				s.want(record.OK, s.admin, &record.Submit{ID: "private", Kind: record.Run, Options: workOptions(kinds.Program, programOf("v1"))})
+				s.want(record.OK, s.admin, &record.OpenStep{ID: "s", Group: []string{namespace}})
+				s.want(record.OK, s.admin, &record.Submit{ID: "s-0", Namespace: namespace, Kind: record.Run, Step: "s"})
 				for i, c := range commandsWithValues(s.state, namespace) {
 					tried[reflect.TypeOf(c)] = true
 					name := fmt.Sprintf("level %d, %s lacks %s: command %d, a %T", level, namespace, lacking, i, c)
@@ -106,15 +108,15 @@ func TestNoCommandHoldsAMissingChunk(t *testing.T) {
 }
 
 // wantSoundAfter checks that a command succeeds or asks for a chunk, and that all references are right afterwards.
-func wantSoundAfter(t *testing.T, name string, s *State, c Command, mayMiss bool) {
+func wantSoundAfter(t *testing.T, name string, s *State, c record.Command, mayMiss bool) {
 	t.Helper()
 	before := s.settled()
 	switch r := s.Step(c); {
-	case r.Code == Missing && mayMiss:
+	case r.Code == record.Missing && mayMiss:
 		if !reflect.DeepEqual(before, s.settled()) {
 			t.Errorf("%s: the refusal has changed the state", name)
 		}
-	case r.Code != OK:
+	case r.Code != record.OK:
 		t.Errorf("%s: %+v", name, r)
 	}
 	if err := mustLoad(s.settled()).CheckRecords(neverStop); err != nil {
@@ -123,33 +125,33 @@ func wantSoundAfter(t *testing.T, name string, s *State, c Command, mayMiss bool
 }
 
 func TestScheduleForAFurtherArchitecture(t *testing.T) {
-	for level := uint64(Deployments); level <= NewestLevel; level++ {
+	for level := uint64(since.Deployments); level <= record.NewestLevel; level++ {
 		s := newBank(t)
-		s.state.Step(&RaiseLevel{level})
+		s.state.Step(&record.RaiseLevel{Level: level})
 		c := wideSchedule("acct-1")
-		c.Task.Options.Attached = &Attachments{Program: wideProgram().Program}
-		s.want(Missing, s.ci, c)
+		c.Task.Options.Attached = &record.Attachments{Program: wideProgram().Program}
+		s.want(record.Missing, s.ci, c)
 
 		// A command that would hold nothing gets its own answer, so its client uploads nothing.
-		s.want(OK, s.ci, &PutSchedule{Name: c.Name, CatchUp: CatchUpNone, Next: second, Task: methodCall("", "acct-1", "A.Pay", "")})
-		s.want(Conflict, s.ci, c)
+		s.want(record.OK, s.ci, &record.PutSchedule{Name: c.Name, CatchUp: record.CatchUpNone, Next: record.Second, Task: methodCall("", "acct-1", "A.Pay", "")})
+		s.want(record.Conflict, s.ci, c)
 		c.Replace = true
-		s.want(Missing, s.ci, c)
+		s.want(record.Missing, s.ci, c)
 
-		s.want(OK, "", uploadOf("arm"))
-		s.want(OK, s.ci, c)
-		s.want(OK, s.ci, &ChangeSchedule{Name: c.Name, Change: RunNow, ID: "1"})
-		s.wantProgram(RunID(c.Name, "1"), "v1")
+		s.want(record.OK, "", uploadOf("arm"))
+		s.want(record.OK, s.ci, c)
+		s.want(record.OK, s.ci, &record.ChangeSchedule{Name: c.Name, Change: record.RunNow, ID: "1"})
+		s.wantProgram(record.RunID(c.Name, "1"), "v1")
 	}
 }
 
 func TestScheduleWithAWrongManifest(t *testing.T) {
-	for level, want := range map[uint64]Code{admittedValues - 1: OK, admittedValues: Invalid} {
+	for level, want := range map[uint64]record.Code{since.AdmittedValues - 1: record.OK, since.AdmittedValues: record.Invalid} {
 		s := newBank(t)
-		s.want(OK, "", &RaiseLevel{level})
-		s.want(OK, "", uploadOf("arm"))
+		s.want(record.OK, "", &record.RaiseLevel{Level: level})
+		s.want(record.OK, "", uploadOf("arm"))
 		c := wideSchedule("acct-1")
-		c.Task.Options.Attached = &Attachments{Program: wideProgram().Program}
+		c.Task.Options.Attached = &record.Attachments{Program: wideProgram().Program}
 		c.Task.Options.Attached.Program[1].Content.Size++
 		s.want(want, s.ci, c)
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
 )
 
 func (s *State) usersOf(h chunk.Hash) (users []string) {
@@ -23,15 +25,15 @@ func (s *State) usersOf(h chunk.Hash) (users []string) {
 func checkUsers(s *State) (err error) {
 	s.settled()
 	ofSpares := map[chunk.Hash]uint64{}
-	for _, x := range s.blobs.files.spares {
-		for _, h := range x.manifest.Chunks {
+	for _, x := range s.blobs.Files.Spares {
+		for _, h := range x.Manifest.Chunks {
 			ofSpares[h]++
 		}
 	}
 	s.rec.Scan("c/", "", func(key string, _ []byte) bool {
 		h := chunk.Hash([]byte(key[2:]))
-		n, _ := s.blobs.chunks.count(h)
-		if users, refs := s.usersOf(h), n.refs-ofSpares[h]; (len(users) > 0) != (refs > 0) {
+		n, _ := s.blobs.Chunks.Count(h)
+		if users, refs := s.usersOf(h), n.Refs-ofSpares[h]; (len(users) > 0) != (refs > 0) {
 			err = fmt.Errorf("a chunk with %d references has the users %q", refs, users)
 		}
 		return err == nil
@@ -42,14 +44,14 @@ func checkUsers(s *State) (err error) {
 func TestChunkUsersReadsEachRecordOnce(t *testing.T) {
 	rec, h := plainRecords{}, chunk.Hash{1}
 	s := mustLoad(rec)
-	item := Item{Manifest: &chunk.Manifest{Size: 1, Chunks: []chunk.Hash{h}}}
-	previous := undo{complete: true}
-	previous.addPrevious(item)
+	item := record.Item{Manifest: &chunk.Manifest{Size: 1, Chunks: []chunk.Hash{h}}}
+	previous := namespaces.Undo{Complete: true}
+	previous.AddPrevious(item)
 	var items, histories []string
 	for i := range userRecordsPerCall + 1 {
 		name := fmt.Sprintf("n%03d", i)
-		rec.Put(itemKey(name, "v/x"), item.record(1))
-		rec.Put(undoKey(name, 1), previous.record())
+		rec.Put(namespaces.ItemKey(name, "v/x"), item.Record(1))
+		rec.Put(namespaces.UndoKey(name, 1), previous.Record())
 		items, histories = append(items, "namespace "+name), append(histories, "the history of namespace "+name)
 	}
 	if got, want := s.usersOf(h), slices.Concat(items, histories); !slices.Equal(got, want) {

@@ -5,70 +5,72 @@ import (
 	"testing"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-const hour = 3600 * second
+const hour = 3600 * record.Second
 
 // newCalendarScene returns a scene whose farm has a calendar.
 func newCalendarScene(t *testing.T, slots uint32) *scene {
 	s := newScene(t, slots)
-	s.do(&RaiseLevel{Level: Calendar})
+	s.do(&record.RaiseLevel{Level: since.Calendar})
 	return s
 }
 
 // Tasks that wait for a date follow the calendar, and tasks that wait for a while do not.
 func TestDatesFollowTheCalendar(t *testing.T) {
 	s := newCalendarScene(t, 10)
-	s.submit("blocker", "", Timing{})
+	s.submit("blocker", "", record.Timing{})
 	at := s.state.Today() + 2*hour
-	s.submit("dated", "", Timing{At: at})
-	s.submit("dated-in-n", "n", Timing{At: at})
-	s.submit("held", "", Timing{At: at, After: []string{"blocker"}, AfterWhen: AllFinished})
-	s.do(&Submit{ID: "delayed", Kind: Run, Delay: 2 * hour})
-	s.submit("expires", "n2", Timing{Deadline: at})
-	s.submit("lasts", "n3", Timing{Within: 2 * hour})
+	s.submit("dated", "", record.Timing{At: at})
+	s.submit("dated-in-n", "n", record.Timing{At: at})
+	s.submit("held", "", record.Timing{At: at, After: []string{"blocker"}, AfterWhen: record.AllFinished})
+	s.do(&record.Submit{ID: "delayed", Kind: record.Run, Delay: 2 * hour})
+	s.submit("expires", "n2", record.Timing{Deadline: at})
+	s.submit("lasts", "n3", record.Timing{Within: 2 * hour})
 
-	s.do(&SetShift{Shift: -hour}) // the calendar was an hour fast
+	s.do(&record.SetShift{Shift: -hour}) // the calendar was an hour fast
 	s.reload()
 	if got := s.state.Task("dated").NotBefore; got != s.state.Clock+3*hour {
-		t.Errorf("it starts in %d s", (got-s.state.Clock)/second)
+		t.Errorf("it starts in %d s", (got-s.state.Clock)/record.Second)
 	}
 	if got := s.state.Task("expires").Deadline(); got != s.state.Clock+3*hour {
-		t.Errorf("it expires in %d s", (got-s.state.Clock)/second)
+		t.Errorf("it expires in %d s", (got-s.state.Clock)/record.Second)
 	}
-	s.do(&SetShift{Shift: hour}) // now the calendar was two hours slow
-	s.wait(hour - second)
-	s.end("blocker", Success)
+	s.do(&record.SetShift{Shift: hour}) // now the calendar was two hours slow
+	s.wait(hour - record.Second)
+	s.end("blocker", record.Success)
 	for _, id := range []string{"dated", "dated-in-n", "held", "delayed"} {
-		s.wantState(id, Queued)
+		s.wantState(id, record.Queued)
 	}
-	s.wantState("expires", Running)
+	s.wantState("expires", record.Running)
 	s.reload()
-	s.wait(second)
+	s.wait(record.Second)
 	for _, id := range []string{"dated", "dated-in-n", "held"} {
-		s.wantState(id, Running)
+		s.wantState(id, record.Running)
 	}
-	s.wantState("expires", Failed)
-	s.wantState("delayed", Queued)
-	s.wantState("lasts", Running)
+	s.wantState("expires", record.Failed)
+	s.wantState("delayed", record.Queued)
+	s.wantState("lasts", record.Running)
 	s.wait(hour)
-	s.wantState("delayed", Running)
-	s.wantState("lasts", Failed)
+	s.wantState("delayed", record.Running)
+	s.wantState("lasts", record.Failed)
 }
 
 // A correction can reach dates at once. A later correction does not stop a task that has
 // started.
 func TestCorrectionReachesDates(t *testing.T) {
 	s := newCalendarScene(t, 10)
-	s.submit("dated", "n", Timing{At: s.state.Today() + hour})
-	s.submit("expires", "", Timing{Deadline: s.state.Today() + hour})
-	s.do(&SetShift{Shift: 5 * hour})
-	s.wantState("dated", Running)
-	s.wantState("expires", Failed)
-	s.do(&SetShift{Shift: 0})
-	s.wantState("dated", Running)
-	s.wantState("expires", Failed)
-	s.submit("later", "", Timing{At: s.state.Today() + hour, Deadline: s.state.Today() + 2*hour})
+	s.submit("dated", "n", record.Timing{At: s.state.Today() + hour})
+	s.submit("expires", "", record.Timing{Deadline: s.state.Today() + hour})
+	s.do(&record.SetShift{Shift: 5 * hour})
+	s.wantState("dated", record.Running)
+	s.wantState("expires", record.Failed)
+	s.do(&record.SetShift{Shift: 0})
+	s.wantState("dated", record.Running)
+	s.wantState("expires", record.Failed)
+	s.submit("later", "", record.Timing{At: s.state.Today() + hour, Deadline: s.state.Today() + 2*hour})
 	if got := s.state.Task("later"); got.NotBefore != s.state.Clock+hour || got.Deadline() != s.state.Clock+2*hour {
 		t.Errorf("%+v", got.Options)
 	}
@@ -77,41 +79,41 @@ func TestCorrectionReachesDates(t *testing.T) {
 // The limit for a client's dates is relative to the calendar, even if log time is far from it.
 func TestDatesAreCalendarTimes(t *testing.T) {
 	s := newCalendarScene(t, 10)
-	s.do(&SetShift{Shift: 2 * MaxAhead})
-	s.submit("soon", "", Timing{At: s.state.Today() + second, Deadline: s.state.Today() + 2*second})
-	s.submit("past", "", Timing{At: s.state.Today() - hour})
-	s.refused(&Submit{ID: "far", Kind: Run, Options: &TaskOptions{Timing: Timing{At: s.state.Today() + MaxAhead + 1}}}, Invalid, "days ahead")
-	s.wantState("soon", Queued)
-	s.wantState("past", Running)
-	s.wait(second)
-	s.wantState("soon", Running)
-	s.wait(second)
-	s.wantState("soon", Failed)
-	s.submit("over", "", Timing{Deadline: 1})
-	s.wantState("over", Failed)
+	s.do(&record.SetShift{Shift: 2 * record.MaxAhead})
+	s.submit("soon", "", record.Timing{At: s.state.Today() + record.Second, Deadline: s.state.Today() + 2*record.Second})
+	s.submit("past", "", record.Timing{At: s.state.Today() - hour})
+	s.refused(&record.Submit{ID: "far", Kind: record.Run, Options: &record.TaskOptions{Timing: record.Timing{At: s.state.Today() + record.MaxAhead + 1}}}, record.Invalid, "days ahead")
+	s.wantState("soon", record.Queued)
+	s.wantState("past", record.Running)
+	s.wait(record.Second)
+	s.wantState("soon", record.Running)
+	s.wait(record.Second)
+	s.wantState("soon", record.Failed)
+	s.submit("over", "", record.Timing{Deadline: 1})
+	s.wantState("over", record.Failed)
 }
 
 // A schedule continues after the calendar was set back, but no time runs twice.
 func TestScheduleAfterCorrection(t *testing.T) {
 	s := newCalendarScene(t, 10)
-	next := s.state.Today() + second
-	s.do(&PutSchedule{Name: "s", Spec: "x", CatchUp: CatchUpNone, Next: next, Task: &Submit{Kind: Run}})
-	fire := func(next int64, times ...int64) *FireSchedule {
+	next := s.state.Today() + record.Second
+	s.do(&record.PutSchedule{Name: "s", Spec: "x", CatchUp: record.CatchUpNone, Next: next, Task: &record.Submit{Kind: record.Run}})
+	fire := func(next int64, times ...int64) *record.FireSchedule {
 		x := s.state.Schedule("s")
-		return &FireSchedule{Name: "s", Revision: x.Revision, From: x.Next, Times: times, Next: next}
+		return &record.FireSchedule{Name: "s", Revision: x.Revision, From: x.Next, Times: times, Next: next}
 	}
-	s.refused(fire(next+second, next), Invalid, "out of order") // too early
-	s.wait(second)
-	s.do(fire(next+second, next))
-	s.do(&SetShift{Shift: 5 * hour})
+	s.refused(fire(next+record.Second, next), record.Invalid, "out of order") // too early
+	s.wait(record.Second)
+	s.do(fire(next+record.Second, next))
+	s.do(&record.SetShift{Shift: 5 * hour})
 	s.do(fire(next + 6*hour)) // the times in between were missed
-	s.do(&SetShift{Shift: 0})
+	s.do(&record.SetShift{Shift: 0})
 	s.reload()
-	s.refused(fire(next), Invalid, "out of order") // the task for this time exists
-	s.do(fire(next + second))
-	s.wait(second)
-	s.do(fire(next+2*second, next+second))
-	if x := s.state.Schedule("s"); x.Fired != 2 || s.state.NextSchedule() != next+2*second {
+	s.refused(fire(next), record.Invalid, "out of order") // the task for this time exists
+	s.do(fire(next + record.Second))
+	s.wait(record.Second)
+	s.do(fire(next+2*record.Second, next+record.Second))
+	if x := s.state.Schedule("s"); x.Fired != 2 || s.state.NextSchedule() != next+2*record.Second {
 		t.Errorf("%+v", x)
 	}
 }
@@ -119,27 +121,27 @@ func TestScheduleAfterCorrection(t *testing.T) {
 // A farm below the level Calendar behaves like a release without a calendar.
 func TestNoCalendarBelowItsLevel(t *testing.T) {
 	s := newScene(t, 1)
-	s.submit("dated", "", Timing{At: s.now + hour})
+	s.submit("dated", "", record.Timing{At: s.now + hour})
 	if o := s.state.Task("dated").Options; !o.None() {
 		t.Errorf("it keeps its date: %+v", o.Timing)
 	}
-	s.do(&PutSchedule{Name: "s", Spec: "x", CatchUp: CatchUpNone, Next: s.now + hour, Task: &Submit{Kind: Run}})
-	s.refused(&FireSchedule{Name: "s", Revision: s.state.Schedule("s").Revision, From: s.now + hour, Next: s.now + second}, Invalid, "out of order")
+	s.do(&record.PutSchedule{Name: "s", Spec: "x", CatchUp: record.CatchUpNone, Next: s.now + hour, Task: &record.Submit{Kind: record.Run}})
+	s.refused(&record.FireSchedule{Name: "s", Revision: s.state.Schedule("s").Revision, From: s.now + hour, Next: s.now + record.Second}, record.Invalid, "out of order")
 	s.state.Settle()
-	if b := s.state.rec.Get("m"); b[0] != recordVersion {
+	if b := s.state.rec.Get("m"); b[0] != record.RecordVersion {
 		t.Errorf("the counters have format %d", b[0])
 	}
 }
 
 func TestShiftIsWrittenDown(t *testing.T) {
 	s := newCalendarScene(t, 1)
-	c := &SetShift{Shift: -3 * hour}
-	got, err := DecodeCommand(wire.NewReader(c.AppendTo(nil)))
+	c := &record.SetShift{Shift: -3 * hour}
+	got, err := record.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
 	if err != nil || !reflect.DeepEqual(got, c) {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	s.do(c)
-	s.refused(c, Duplicate, "")
+	s.refused(c, record.Duplicate, "")
 	s.reload()
 	if s.state.Shift != c.Shift || s.state.Today() != s.now-3*hour {
 		t.Errorf("the state has shift %d", s.state.Shift)

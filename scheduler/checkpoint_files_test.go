@@ -7,18 +7,20 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestCheckpointHoldsItsFiles(t *testing.T) {
 	s := newCheckpointScene(t)
-	s.do(&WorkerUp{Worker: "w", Incarnation: 2, Slots: 4, Has: runsEverything})
+	s.do(&record.WorkerUp{Worker: "w", Incarnation: 2, Slots: 4, Has: runsEverything})
 	for _, text := range []string{"program", "first", "second"} {
 		s.do(uploadOf(text))
 	}
-	saving := func(id string, number uint64, files string) *SaveCheckpoint {
+	saving := func(id string, number uint64, files string) *record.SaveCheckpoint {
 		c := s.saving(id, number, "data")
 		c.Files = manifestOf(files)
-		if got, err := DecodeCommand(wire.NewReader(c.AppendTo(nil))); err != nil || !reflect.DeepEqual(got, c) {
+		if got, err := record.DecodeCommand(wire.NewReader(c.AppendTo(nil))); err != nil || !reflect.DeepEqual(got, c) {
 			t.Fatalf("the command is decoded as %+v, %v", got, err)
 		}
 		return c
@@ -31,11 +33,11 @@ func TestCheckpointHoldsItsFiles(t *testing.T) {
 		}
 	}
 	for _, id := range []string{"a", "b"} {
-		s.do(&Submit{ID: id, Kind: Run, Options: workOptions(kinds.Program, programOf("program"))})
+		s.do(&record.Submit{ID: id, Kind: record.Run, Options: workOptions(kinds.Program, programOf("program"))})
 	}
-	s.refused(saving("a", 1, "first"), Invalid, "feature level 4")
-	s.do(&RaiseLevel{Level: CheckpointFiles})
-	s.refused(saving("a", 1, "absent"), Missing, "not there")
+	s.refused(saving("a", 1, "first"), record.Invalid, "feature level 4")
+	s.do(&record.RaiseLevel{Level: since.CheckpointFiles})
+	s.refused(saving("a", 1, "absent"), record.Missing, "not there")
 	s.do(saving("a", 1, "first"))
 	s.do(saving("a", 2, "first"))
 	wantStored("first", true)
@@ -45,10 +47,10 @@ func TestCheckpointHoldsItsFiles(t *testing.T) {
 	if got := s.state.FilesOfCheckpoint("a", 0); !reflect.DeepEqual(got, manifestOf("second")) {
 		t.Errorf("the checkpoint has the files %v", got)
 	}
-	s.end("a", Success)
-	s.end("b", Failure)
-	s.wait(2 * UploadLease)
+	s.end("a", record.Success)
+	s.end("b", record.Failure)
+	s.wait(2 * record.UploadLease)
 	wantStored("second", true)
-	s.do(&RemoveTask{ID: "b"})
+	s.do(&record.RemoveTask{ID: "b"})
 	wantStored("second", false)
 }

@@ -2,292 +2,43 @@ package scheduler
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
 
-	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
-	"farm/scheduler/internal/placement"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
-
-// A deployment gives the namespaces of a pattern one program. This file has its versions and the commands that change them.
-// deployment_switch.go adds versions, and deployment_calls.go has the rules for the calls.
-//
-// No name matches two patterns. So a namespace never passes from one deployment to another, and the version with which a
-// client compares a new one is the only code that has run there.
-
-// Limits of deployments.
-const (
-	maxDeployments       = 256
-	keptVersions         = 10 // of one deployment, with the present one
-	maxDeployedMethods   = 1000
-	maxDescriptionBytes  = 512 << 10
-	maxDeployedBodyBytes = 64 << 10
-	maxSourceBytes       = 512
-	maxCommitBytes       = 128
-)
-
-// Deployment is one version of a deployment. Callers must not change it.
-type Deployment struct {
-	Pattern  string
-	Version  uint64 // from 1
-	Created  int64  // unix nanoseconds of log time
-	By       string // token that has deployed it, or empty
-	Source   string // for people
-	Restores uint64 // version that a rollback repeats, or 0
-
-	Needs    []string // as in TaskOptions
-	Requires *Requirements
-	Attached *Attachments // the program and its shared files
-	Body     []byte       // the leader appends it to the Body of each call
-	Methods  []string     // sorted
-	// Description is for clients, which compare the fields of two versions. Only State.Versions returns it.
-	Description []byte
-
-	// The following fields need the level services.
-	Type     string   // the only receiver in Methods, or empty
-	Together []string // the sorted patterns that have got this version in one command, with its own; empty for a single one
-	Commit   string   // for people
-	Slots    uint32   // calls that each worker may run beside its ordinary slots
-
-	head string         // of a present version: the pattern up to its first star
-	pool placement.Pool // of a present version, see newPool
-}
-
-// Deploy makes a new version the present one. Step sets its Version, Created, By and Together. It needs the level Deployments.
-type Deploy struct {
-	Deployment Deployment
-	Base       uint64   // present version according to the client, or 0
-	Changed    []string // methods that cannot take all arguments of that version
-	Force      bool     // accept waiting calls, loops and schedules that the new version cannot run, and leave out patterns of a service
-
-	// The following fields need the level services.
-	Widens string   // pattern of the deployment whose versions the new pattern takes over, or empty
-	Others []Deploy // further patterns, whose own Force and Others have no meaning
-}
-
-// RemoveDeployment removes all versions of a deployment, and keeps its namespaces. It needs the level Deployments.
-type RemoveDeployment struct {
-	Pattern string
-	Force   bool // cancel the waiting calls, and ignore the loops and schedules
-}
-
-// AppendTo implements Command.
-func (c *Deploy) AppendTo(b []byte) []byte {
-	if c.needsServices() {
-		return c.appendService(b)
-	}
-	b = c.Deployment.append(append(b, cmdDeploy))
-	b = wire.AppendUint(b, c.Base)
-	return wire.AppendBool(appendStrings(b, c.Changed), c.Force)
-}
-
-// AppendTo implements Command.
-func (c *RemoveDeployment) AppendTo(b []byte) []byte {
-	return wire.AppendBool(wire.AppendString(append(b, cmdRemoveDeployment), c.Pattern), c.Force)
-}
-
-// readDeploymentCommand continues readJobCommand with the commands that concern a deployment.
-func readDeploymentCommand(t byte, r *wire.Reader) Command {
-	switch t {
-	case cmdDeploy:
-		return &Deploy{Deployment: readDeployment(r), Base: r.Uint(), Changed: readStrings(r), Force: r.Bool()}
-	case cmdDeployService:
-		return readService(r)
-	case cmdRemoveDeployment:
-		return &RemoveDeployment{Pattern: r.String(), Force: r.Bool()}
-	}
-	return readSecurity(t, r)
-}
-
-func (d *Deployment) append(b []byte) []byte {
-	b = wire.AppendString(b, d.Pattern)
-	b = wire.AppendUint(b, d.Version)
-	b = wire.AppendInt(b, d.Created)
-	b = wire.AppendUint(b, d.Restores)
-	return d.appendContent(b)
-}
-
-// appendContent encodes the program and the settings that the level Deployments has.
-func (d *Deployment) appendContent(b []byte) []byte {
-	b = wire.AppendString(b, d.By)
-	b = wire.AppendString(b, d.Source)
-	b = appendStrings(b, d.Needs)
-	b = wire.AppendBool(b, d.Requires != nil)
-	if d.Requires != nil {
-		b = d.Requires.append(b)
-	}
-	b = d.Attached.append(b)
-	b = wire.AppendBytes(b, d.Body)
-	b = appendStrings(b, d.Methods)
-	return wire.AppendBytes(b, d.Description)
-}
-
-func readDeployment(r *wire.Reader) Deployment {
-	d := Deployment{Pattern: r.String(), Version: r.Uint(), Created: r.Int(), Restores: r.Uint(),
-		By: r.String(), Source: r.String(), Needs: readStrings(r)}
-	if r.Bool() {
-		d.Requires = readRequirements(r)
-	}
-	d.Attached = readAttachments(r)
-	d.Body = r.Bytes()
-	d.Methods = readStrings(r)
-	d.Description = r.Bytes()
-	return d
-}
-
-// deploymentList has the present versions, sorted by pattern. Each kept version has the record dp/<pattern>/<version>.
-type deploymentList struct {
-	rec     Records
-	present []*Deployment
-}
-
-const deploymentPrefix = "dp/"
-
-func (d *Deployment) key() string {
-	return string(binary.BigEndian.AppendUint64([]byte(deploymentPrefix+d.Pattern+"/"), d.Version))
-}
-
-func (d *Deployment) record() []byte {
-	b := d.append([]byte{recordVersion})
-	if d.hasServiceFields() {
-		b = d.appendServiceFields(b)
-	}
-	return b
-}
-
-func decodeDeployment(b []byte) (*Deployment, error) {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != recordVersion {
-		return nil, &VersionError{"deployment record", v, recordVersion}
-	}
-	d := readDeployment(r)
-	if len(r.Rest()) > 0 {
-		d.readServiceFields(r)
-	}
-	return &d, r.Done()
-}
-
-// load gets the versions of each deployment in ascending order.
-func (l *deploymentList) load(b []byte) error {
-	d, err := decodeDeployment(b)
-	if err == nil {
-		l.makePresent(*d)
-	}
-	return err
-}
-
-func (l *deploymentList) position(pattern string) (int, bool) {
-	return slices.BinarySearchFunc(l.present, pattern, func(d *Deployment, p string) int { return strings.Compare(d.Pattern, p) })
-}
-
-// makePresent keeps a version in memory, without the record or log entry from which it comes.
-func (l *deploymentList) makePresent(d Deployment) *Deployment {
-	d.Body, d.Description = bytes.Clone(d.Body), nil
-	d.head, _, _ = strings.Cut(d.Pattern, "*")
-	d.pool = d.newPool()
-	i, found := l.position(d.Pattern)
-	if !found {
-		l.present = slices.Insert(l.present, i, nil)
-	}
-	l.present[i] = &d
-	return &d
-}
-
-// remove forgets the present version of a pattern.
-func (l *deploymentList) remove(pattern string) {
-	l.present = slices.DeleteFunc(l.present, func(d *Deployment) bool { return d.Pattern == pattern })
-}
-
-// versions returns the kept versions of the deployments whose keys begin with a prefix, the oldest first. It panics if a
-// record is damaged, which Load would have noticed.
-func (l *deploymentList) versions(prefix string) (list []*Deployment) {
-	l.rec.Scan(deploymentPrefix+prefix, "", func(_ string, b []byte) bool {
-		d, err := decodeDeployment(b)
-		if err != nil {
-			panic("scheduler: deployment: " + err.Error())
-		}
-		list = append(list, d)
-		return true
-	})
-	return list
-}
 
 // Deployments returns the present versions of all deployments, sorted by pattern. The caller must not change the list.
-func (s *State) Deployments() []*Deployment { return s.deployments.present }
+func (s *State) Deployments() []*record.Deployment { return s.deployments.Present }
 
 // Versions returns the kept versions of a deployment, the oldest first.
-func (s *State) Versions(pattern string) []*Deployment {
-	if _, found := s.deployments.position(pattern); !found {
+func (s *State) Versions(pattern string) []*record.Deployment {
+	if _, found := s.deployments.Position(pattern); !found {
 		return nil
 	}
-	return s.deployments.versions(pattern + "/")
+	return s.deployments.Versions(pattern + "/")
 }
 
 // DeploymentOf returns the present version for a namespace, or nil.
-func (s *State) DeploymentOf(namespace string) *Deployment { return s.deployments.of(namespace) }
-
-func (l *deploymentList) of(namespace string) *Deployment {
-	for _, d := range l.present {
-		if strings.HasPrefix(namespace, d.head) && matches(d.Pattern, namespace) { // each call asks several times, and the head is quicker
-			return d
-		}
-	}
-	return nil
-}
+func (s *State) DeploymentOf(namespace string) *record.Deployment { return s.deployments.Of(namespace) }
 
 // deploymentAllowed checks the needs and the files of a new version.
-func (s *State) deploymentAllowed(d *Deployment) Result {
-	options := &TaskOptions{Work: string(kinds.Program), Needs: d.Needs, Requires: d.Requires}
-	if r := firstRefusal(options.allowed(s.moment().horizon()), s.access.kindAllowed(options, s.Level)); r.Code != OK {
+func (s *State) deploymentAllowed(d *record.Deployment) record.Result {
+	options := &record.TaskOptions{Work: string(kinds.Program), Needs: d.Needs, Requires: d.Requires}
+	if r := record.FirstRefusal(options.Allowed(s.moment().Horizon()), s.access.KindAllowed(options, s.Level)); r.Code != record.OK {
 		return r
 	}
-	if r := s.queues.requirementsAllowed(options, s.Level); r.Code != OK {
+	if r := s.queues.RequirementsAllowed(options, s.Level); r.Code != record.OK {
 		return r
 	}
-	return s.blobs.admitAttachments(d.Attached, options.workKind(), &newFiles{}, s.Level)
-}
-
-func (d *Deployment) partsAllowed() Result {
-	switch {
-	case !ValidName(strings.ReplaceAll(d.Pattern, "*", "x")):
-		return refuse(Invalid, "invalid namespace pattern %.200q: use a name, in which '*' stands for any text", d.Pattern)
-	case d.Attached.parts()&kinds.Executables == 0:
-		return refuse(Invalid, "a deployment needs a compiled program")
-	case d.Attached.Input != nil, d.Attached.HasPlain(), kinds.FolderIn(d.Needs) != "":
-		return refuse(Invalid, "a deployment has shared files and grants, but no other files")
-	case d.Slots > 0 && d.Requires != nil:
-		return refuse(Invalid, "a call that books resources takes an ordinary slot: give the deployment either --slots, or --cpus, --memory and --resource")
-	case len(d.Methods) == 0:
-		return refuse(Invalid, "the program has no method that a task can call")
-	case !slices.IsSorted(d.Methods):
-		return refuse(Invalid, "the methods of the deployment are not sorted")
-	case slices.ContainsFunc(d.Methods, d.excludes):
-		return refuse(Invalid, "the deployment has methods of another type than %.200s", d.Type)
-	}
-	return Result{Code: OK}
-}
-
-func (d *Deployment) sizesAllowed() Result {
-	switch {
-	case len(d.Methods) > maxDeployedMethods:
-		return refuse(Limit, "the program has %d methods, the limit is %d", len(d.Methods), maxDeployedMethods)
-	case slices.ContainsFunc(d.Methods, func(m string) bool { return len(m) > MaxNeedsBytes }):
-		return refuse(Limit, "the name of a method has more than %d bytes, which is the limit", MaxNeedsBytes)
-	case len(d.Description) > maxDescriptionBytes:
-		return refuse(Limit, "the description of the program's types has %d bytes, the limit is %d", len(d.Description), maxDescriptionBytes)
-	case len(d.Body) > maxDeployedBodyBytes:
-		return refuse(Limit, "the arguments of the deployment have %d bytes, the limit is %d", len(d.Body), maxDeployedBodyBytes)
-	case len(d.Source) > maxSourceBytes:
-		return refuse(Limit, "the name of the package has %d bytes, the limit is %d", len(d.Source), maxSourceBytes)
-	case len(d.Commit) > maxCommitBytes:
-		return refuse(Limit, "the name of the commit has %d bytes, the limit is %d", len(d.Commit), maxCommitBytes)
-	case d.Slots > kinds.MaxDeployedSlots:
-		return refuse(Limit, "the deployment has %d slots, the limit is %d", d.Slots, kinds.MaxDeployedSlots)
-	}
-	return Result{Code: OK}
+	return s.blobs.AdmitAttachments(d.Attached, options.WorkKind(), &blobs.NewFiles{}, s.Level)
 }
 
 // overlap reports whether some text matches both patterns. If both have a star, these stars can take all that the other
@@ -296,10 +47,10 @@ func overlap(a, b string) bool {
 	headA, _, openA := strings.Cut(a, "*")
 	headB, _, openB := strings.Cut(b, "*")
 	if !openA {
-		return matches(b, a)
+		return record.Matches(b, a)
 	}
 	if !openB {
-		return matches(a, b)
+		return record.Matches(a, b)
 	}
 	tailA, tailB := a[strings.LastIndex(a, "*")+1:], b[strings.LastIndex(b, "*")+1:]
 	headsAgree := strings.HasPrefix(headA, headB) || strings.HasPrefix(headB, headA)
@@ -307,48 +58,253 @@ func overlap(a, b string) bool {
 	return headsAgree && tailsAgree
 }
 
-func (d *Deployment) hasMethod(name string) bool {
-	_, found := slices.BinarySearch(d.Methods, name)
-	return found
-}
-
-// excludes reports whether a method belongs to another type than the one that the deployment serves.
-func (d *Deployment) excludes(method string) bool {
-	return d.Type != "" && kinds.ReceiverOf(method) != d.Type
-}
-
-func (l *deploymentList) removeVersions(versions []*Deployment, blobs *blobStore, now int64) {
-	for _, d := range versions {
-		l.rec.Delete(d.key())
-		blobs.release(d.Attached, now)
+func (s *State) removeDeployment(c *record.RemoveDeployment) record.Result {
+	if _, found := s.deployments.Position(c.Pattern); !found {
+		return record.Refuse(record.NotFound, "there is no deployment %.200s", c.Pattern)
 	}
-}
-
-func (s *State) removeDeployment(c *RemoveDeployment) Result {
-	if _, found := s.deployments.position(c.Pattern); !found {
-		return refuse(NotFound, "there is no deployment %.200s", c.Pattern)
-	}
-	calls := s.live.callsIn(c.Pattern)
+	calls := s.live.CallsIn(c.Pattern)
 	if n := s.findCaller(c.Pattern, calls, func(string) bool { return true }); n.caller != "" && !c.Force {
-		return refuse(Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them%s", n.caller, n.method, n.advice)
+		return record.Refuse(record.Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them%s", n.caller, n.method, n.advice)
 	}
-	if left := s.cancelCalls(pendingEvent{name: c.Pattern}, calls); len(left) > 0 {
+	if left := s.cancelCalls(active.PendingEvent{Name: c.Pattern}, calls); len(left) > 0 {
 		s.switchCalls(left, nil) // as Load would find them
 	}
-	s.deployments.removeVersions(s.Versions(c.Pattern), &s.blobs, s.Clock)
-	s.deployments.remove(c.Pattern)
+	s.deployments.RemoveVersions(s.Versions(c.Pattern), &s.blobs, s.Clock)
+	s.deployments.Remove(c.Pattern)
 	s.dropAverages()
-	return Result{Code: OK}
+	return record.Result{Code: record.OK}
 }
 
-// auditDeployment adds the event for a new version.
-func (a *accessControl) auditDeployment(d *Deployment, at moment) {
-	if a.trust.Stage == StageOpen {
-		return
+// This file applies Deploy. It checks all patterns before it changes one, so they switch together or not at all.
+
+// patternSwitch is the change that a Deploy makes to one pattern.
+type patternSwitch struct {
+	next    record.Deployment
+	base    uint64
+	changed []string
+	from    string               // the pattern so far, which differs from the next one if that widens it
+	kept    []*record.Deployment // the versions so far, the oldest first
+	calls   []*record.Task       // the live ones
+}
+
+// present returns the version so far, or a zero version.
+func (p *patternSwitch) present() *record.Deployment {
+	if len(p.kept) == 0 {
+		return &record.Deployment{}
 	}
-	action, detail := "deployment.deploy", fmt.Sprintf("version %d of %s", d.Version, d.Source)
-	if d.Restores != 0 {
-		action, detail = "deployment.rollback", fmt.Sprintf("%s, like version %d", detail, d.Restores)
+	return p.kept[len(p.kept)-1]
+}
+
+// isNew reports whether the next version differs from the present one. Another commit with the same program does not count.
+func (p *patternSwitch) isNew() bool {
+	was, is := p.present(), &p.next
+	servesTheSame := was.Pattern == is.Pattern && was.Type == is.Type && slices.Equal(was.Together, is.Together)
+	return !servesTheSame || was.Slots != is.Slots || !bytes.Equal(was.AppendContent(nil), is.AppendContent(nil))
+}
+
+func (s *State) deploy(c *record.Deploy) record.Result {
+	switch {
+	case s.Level < since.Deployments:
+		return record.Refuse(record.Invalid, "programs can be deployed only from feature level %d on", since.Deployments)
+	case c.NeedsServices() && s.Level < since.Services:
+		return record.Refuse(record.Invalid, "a deployment can have types, slots and further or wider patterns only from feature level %d on", since.Services)
+	case len(c.Others) >= kinds.MaxServicePatterns:
+		return record.Refuse(record.Limit, "the service has %d patterns, the limit is %d", len(c.Others)+1, kinds.MaxServicePatterns)
 	}
-	a.audit(at, userEvents, action, d.Pattern, strings.Join(append([]string{detail}, kinds.GrantsIn(d.Needs)...), ", "))
+	plan := s.planSwitch(c)
+	for i, p := range plan {
+		if r := s.patternAllowed(p, plan[:i]); r.Code != record.OK {
+			return r
+		}
+	}
+	if !slices.ContainsFunc(plan, (*patternSwitch).isNew) {
+		return record.Result{Code: record.Duplicate}
+	}
+	for _, p := range plan {
+		if p.base != p.present().Version {
+			return record.Refuse(record.Conflict, "deployment %s was changed meanwhile: deploy again", p.next.Pattern)
+		}
+		p.calls = s.live.CallsIn(p.next.Pattern)
+		if !p.mayExclude() { // the search reads the body of each call
+			continue
+		}
+		// Force cannot let such a call fail: the program still has its method, which would run on the fields of the other type.
+		if n := s.findCaller(p.next.Pattern, p.calls, p.next.Excludes); n.caller != "" {
+			return record.Refuse(record.Conflict, "%s calls %.200s, but %s would serve only %s: end the calls of other types first%s",
+				n.caller, n.method, p.next.Pattern, p.next.Type, n.advice)
+		}
+	}
+	if objections := s.objectionsTo(plan); len(objections) > 0 && !c.Force {
+		return record.Refuse(record.Conflict, "%s", strings.Join(objections, "\n"))
+	}
+	for _, p := range plan {
+		s.switchPattern(p)
+	}
+	s.dropAverages()
+	s.steps.LoseDeployedStretches(s.DeploymentOf, s.Clock)
+	return record.Result{Code: record.OK}
+}
+
+// planSwitch returns the changes that a command asks for. All patterns get the same number, which is new to each of them.
+func (s *State) planSwitch(c *record.Deploy) (plan []*patternSwitch) {
+	var together []string
+	var newest uint64
+	for _, part := range c.Parts() {
+		p := &patternSwitch{next: part.Deployment, base: part.Base, changed: part.Changed, from: part.Deployment.Pattern}
+		if _, exists := s.deployments.Position(p.from); !exists && part.Widens != "" { // a repeated client call finds the wider pattern
+			p.from = part.Widens
+		}
+		p.kept = s.Versions(p.from)
+		newest = max(newest, p.present().Version)
+		plan = append(plan, p)
+		if len(c.Others) > 0 {
+			together = append(together, p.next.Pattern)
+		}
+	}
+	slices.Sort(together)
+	for _, p := range plan {
+		p.next.By, p.next.Created = s.access.Actor, s.Clock
+		p.next.Version, p.next.Together = newest+1, together
+	}
+	return plan
+}
+
+// patternAllowed checks a new version by itself, against the deployments, and against the earlier patterns of its command.
+func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) record.Result {
+	if r := record.FirstRefusal(p.next.PartsAllowed(), p.next.SizesAllowed()); r.Code != record.OK {
+		return r
+	}
+	pattern, count := p.next.Pattern, len(s.deployments.Present)
+	if !record.Matches(pattern, p.from) { // only a star matches a star
+		return record.Refuse(record.Invalid, "%s does not include all namespaces of %.200s", pattern, p.from)
+	}
+	for _, other := range earlier {
+		if overlap(other.next.Pattern, pattern) {
+			return record.Refuse(record.Invalid, "a namespace can match both %s and %s: choose patterns without a common name", other.next.Pattern, pattern)
+		}
+		if len(other.kept) == 0 {
+			count++
+		}
+	}
+	if len(p.kept) == 0 && count >= record.MaxDeployments {
+		return record.Refuse(record.Limit, "there are %d deployments, which is the limit", record.MaxDeployments)
+	}
+	for _, other := range s.deployments.Present {
+		if other.Pattern != p.from && overlap(other.Pattern, pattern) {
+			return record.Refuse(record.Conflict, "a namespace can match both %s and the deployment %s, but it runs only one program: "+
+				"deploy to %[2]s, or choose another pattern", pattern, other.Pattern)
+		}
+	}
+	return s.deploymentAllowed(&p.next)
+}
+
+// mayExclude reports whether a pattern can cease to serve some types.
+func (p *patternSwitch) mayExclude() bool {
+	staysTheSame := p.next.Type == p.present().Type && p.next.Pattern == p.from
+	return p.next.Type != "" && !staysTheSame
+}
+
+// objectionsTo returns the reasons against a switch that Force overrides.
+func (s *State) objectionsTo(plan []*patternSwitch) (texts []string) {
+	var named []string
+	for _, p := range plan {
+		named = append(named, p.from)
+	}
+	for _, p := range plan {
+		leftOut := slices.DeleteFunc(s.ServiceOf(p.present()), func(pattern string) bool { return slices.Contains(named, pattern) })
+		if len(leftOut) > 0 {
+			named = append(named, leftOut...)
+			texts = append(texts, fmt.Sprintf("%s switches together with %s: name all patterns of the service; "+
+				"--force separates them, and the others keep their version", p.from, strings.Join(leftOut, ", ")))
+		}
+		cannotRun := func(method string) bool { return !p.next.HasMethod(method) || slices.Contains(p.changed, method) }
+		if n := s.findCaller(p.next.Pattern, p.calls, cannotRun); n.caller != "" {
+			texts = append(texts, fmt.Sprintf("%s calls %.200s, which the new version lacks or has changed: keep that method and add the new one "+
+				"under another name, or end its calls first; --force lets them fail%s", n.caller, n.method, n.advice))
+		}
+		if text := loops.ObjectionOfOwnCode(&p.next, s.lasting(forCallers)); text != "" {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
+
+// switchPattern makes the next version the present one.
+func (s *State) switchPattern(p *patternSwitch) {
+	next := &p.next
+	if p.from != next.Pattern { // the earlier versions get the wider pattern too, so no rollback leaves an object without code
+		s.deployments.Remove(p.from)
+		for _, d := range p.kept {
+			narrowKey := d.Key()
+			d.Pattern = next.Pattern
+			s.rec.Put(d.Key(), d.Record())
+			s.rec.Delete(narrowKey)
+		}
+	}
+	s.blobs.Hold(next.Attached)
+	s.rec.Put(next.Key(), next.Record())
+	s.deployments.RemoveVersions(p.kept[:max(len(p.kept)+1-record.KeptVersions, 0)], &s.blobs, s.Clock)
+	s.switchCalls(p.calls, s.deployments.MakePresent(*next))
+	s.access.AuditDeployment(next, s.moment())
+}
+
+// ServiceOf returns the sorted patterns that switch together with a present version, including its own. It returns nil if
+// there is no other one. Unlike Deployment.Together, the list lacks the patterns that have left since.
+func (s *State) ServiceOf(d *record.Deployment) (patterns []string) {
+	for _, pattern := range d.Together {
+		if i, found := s.deployments.Position(pattern); found && d.SwitchesWith(s.deployments.Present[i]) {
+			patterns = append(patterns, pattern)
+		}
+	}
+	if len(patterns) < 2 {
+		return nil
+	}
+	return patterns
+}
+
+// This file has the rows of the commands about deployments. rules.go explains the columns.
+
+var deployRules = rules[*record.Deploy]{
+	right:     mayRun[*record.Deploy],
+	covers:    func(_ *State, t *record.Token, c *record.Deploy) record.Result { return t.CoversDeploy(c) },
+	starts:    changesProgram[*record.Deploy],
+	lends:     no,
+	adds:      never[*record.Deploy], // its uploads add the data
+	backlog:   never[*record.Deploy],
+	holds:     admitsItsValues[*record.Deploy],
+	audit:     nothing[*record.Deploy], // switchPattern adds an event for each pattern
+	review:    nothing[*record.Deploy],
+	continues: never[*record.Deploy],
+	paused:    pauseRefuses[*record.Deploy],
+}
+
+var removeDeploymentRules = rules[*record.RemoveDeployment]{
+	right:     mayRun[*record.RemoveDeployment],
+	covers:    (*State).coversRemoveDeployment,
+	starts:    changesProgram[*record.RemoveDeployment],
+	lends:     no,
+	adds:      never[*record.RemoveDeployment],
+	backlog:   never[*record.RemoveDeployment],
+	holds:     holdsNothing[*record.RemoveDeployment],
+	audit:     (*State).auditRemoveDeployment,
+	review:    nothing[*record.RemoveDeployment],
+	continues: (*State).deploymentStillCancels,
+	paused:    pauseRemoves[*record.RemoveDeployment],
+}
+
+// changesProgram demands the allowance for programs from a token that changes a deployment.
+func changesProgram[C record.Command](*State, C) startedWork {
+	return startedWork{options: &record.TaskOptions{Work: string(kinds.Program)}}
+}
+
+func (*State) coversRemoveDeployment(t *record.Token, c *record.RemoveDeployment) record.Result {
+	return t.CoversNamespace(c.Pattern)
+}
+
+func (s *State) auditRemoveDeployment(c *record.RemoveDeployment) {
+	s.access.Audit(s.moment(), access.UserEvents, "deployment.remove", c.Pattern, "")
+}
+
+func (s *State) deploymentStillCancels(c *record.RemoveDeployment) bool {
+	return s.pending.Cancelled.Has(c.Pattern)
 }

@@ -1,9 +1,15 @@
 package scheduler
 
 import (
+	"math"
 	"slices"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // A live call of a method in a deployed namespace points to the present version. That version supplies the program, the
@@ -16,199 +22,29 @@ import (
 // The caller chooses only a method and its arguments, and the token that has deployed the program has chosen all the rest.
 // So the caller needs no allowance for programs, and the subtasks have the rights of that other token.
 
-// callsMethod reports whether a task or submission with these fields runs a program in its namespace. o can be nil.
-func callsMethod(namespace, job string, o *TaskOptions) bool {
-	if o == nil || o.Work == "" { // a cell or a handler
-		return false
-	}
-	return kinds.CallsMethod(kinds.Target{Kind: kinds.Name(o.Work), InNamespace: namespace != "", InJob: job != ""})
-}
-
-func (c *Submit) callsMethod() bool     { return callsMethod(c.Namespace, c.Job, c.Options) }
-func (t *TaskRecord) callsMethod() bool { return callsMethod(t.Namespace, t.Job, t.Options) }
-
-// hasProgram reports whether options bring their own program. o can be nil.
-func (o *TaskOptions) hasProgram() bool { return o.attached().parts()&kinds.Executables != 0 }
-
-// deploymentFor returns the version that runs a submission, or nil.
-func (l *deploymentList) deploymentFor(c *Submit) *Deployment {
-	if !c.callsMethod() {
-		return nil
-	}
-	return l.of(c.Namespace)
-}
-
-// Deployment returns the version that runs a live task, or nil.
-func (t *TaskRecord) Deployment() *Deployment {
-	if t.Options == nil {
-		return nil
-	}
-	return t.Options.deployment
-}
-
 // beginCall prepares a task that becomes live, before it joins the placement.
-func (s *State) beginCall(t *TaskRecord) {
-	if t.callsMethod() {
-		t.Options.deployment = s.DeploymentOf(t.Namespace)
-		s.messages.add(t)
+func (s *State) beginCall(t *record.Task) {
+	if t.CallsMethod() {
+		t.Options.Deployment = s.DeploymentOf(t.Namespace)
+		s.messages.Add(t)
 	}
-}
-
-// endCall is the opposite of beginCall.
-func (l messageList) endCall(t *TaskRecord) {
-	if t.callsMethod() {
-		t.Options.deployment = nil
-		l.remove(t)
-	}
-}
-
-// belongsToCode reports whether a need comes with a program, so that the deployment decides it.
-func belongsToCode(need string) bool {
-	_, isArch := kinds.ArchOf(need)
-	return isArch || kinds.IsGrant(need)
-}
-
-// Needs returns the labels, handlers and grants that the worker of a live task must have. The caller must not change them.
-func (t *TaskRecord) Needs() []string {
-	d := t.Deployment()
-	switch {
-	case t.Options == nil:
-		return nil
-	case d == nil:
-		return t.Options.Needs
-	}
-	needs := d.Needs
-	for _, need := range t.Options.Needs {
-		if i, found := slices.BinarySearch(needs, need); !found && !belongsToCode(need) {
-			needs = slices.Insert(slices.Clone(needs), i, need)
-		}
-	}
-	return needs
-}
-
-// ownCodeAllowed checks that a submission brings no other code, files or grants than the deployment of its namespace.
-func (l *deploymentList) ownCodeAllowed(c *Submit) Result {
-	d := l.deploymentFor(c)
-	if d == nil {
-		return Result{Code: OK}
-	}
-	other := d.differenceTo(c.Options)
-	if other == "" {
-		return Result{Code: OK}
-	}
-	return refuse(Conflict, `namespace %s runs version %d of the deployment %s, but the call brings %s: `+
-		`name only the namespace and the method, or change the deployment with "farm deploy"`, c.Namespace, d.Version, d.Pattern, other)
-}
-
-// differenceTo names what a call brings that the version does not have. It returns "" if there is nothing.
-func (d *Deployment) differenceTo(o *TaskOptions) string {
-	switch own := o.Attached; {
-	case o.hasProgram() && !isSameProgram(own.Program, d.Attached.Program):
-		return "other code"
-	case own != nil && own.Shared != nil && !sameAttachments(&Attachments{Shared: own.Shared}, &Attachments{Shared: d.Attached.Shared}):
-		return "other files"
-	case lackedGrant(d.Needs, o.Needs) != "":
-		return "further grants"
-	}
-	return ""
-}
-
-// isSameProgram reports whether two programs have a common architecture, and are equal for all common ones.
-func isSameProgram(a, b []Executable) (common bool) {
-	for i := range a {
-		j := slices.IndexFunc(b, func(x Executable) bool { return x.Arch == a[i].Arch })
-		if j < 0 {
-			continue
-		}
-		if !slices.Equal(a[i].Content.Chunks, b[j].Content.Chunks) {
-			return false
-		}
-		common = true
-	}
-	return common
-}
-
-// withoutCode returns a submission without the program, the files and the grants that a deployment replaces.
-func (l *deploymentList) withoutCode(c *Submit) *Submit {
-	if l.deploymentFor(c) == nil {
-		return c
-	}
-	x, o := *c, *c.Options
-	x.Options = &o
-	o.Attached = o.Attached.onlyInput()
-	o.Needs = slices.DeleteFunc(slices.Clone(o.Needs), belongsToCode)
-	return &x
-}
-
-// onlyInput returns the attached arguments of a call, or nil. a can be nil.
-func (a *Attachments) onlyInput() *Attachments {
-	if a == nil || a.Input == nil {
-		return nil
-	}
-	return &Attachments{Input: a.Input}
-}
-
-// callAllowed checks that the call of a method has code to run. A message is refused here, while its sender can still fail.
-func (l *deploymentList) callAllowed(namespace string, o *TaskOptions, body []byte, level uint64) Result {
-	d := l.of(namespace)
-	if d == nil && (o.hasProgram() || level < Deployments) {
-		return Result{Code: OK}
-	}
-	switch method := kinds.CallIn(body); {
-	case d == nil:
-		return refuse(NotFound, `namespace %s has no deployment that could run %.200s: use "farm deploy", or give the program with the call`, namespace, method)
-	case !d.hasMethod(method):
-		return refuse(NotFound, `version %d of the deployment %s has no method %.200s: "farm deployment show" lists the methods`, d.Version, d.Pattern, method)
-	}
-	return Result{Code: OK}
-}
-
-// runsNoOwnCode reports whether a task or submission is a call that only a deployment can run.
-func (l *deploymentList) runsNoOwnCode(namespace, job string, o *TaskOptions, level uint64) bool {
-	if level < Deployments || !callsMethod(namespace, job, o) {
-		return false
-	}
-	return !o.hasProgram() || l.of(namespace) != nil
-}
-
-// startsNoOwnCode is runsNoOwnCode for a submission.
-func (l *deploymentList) startsNoOwnCode(c *Submit, level uint64) bool {
-	return l.runsNoOwnCode(c.Namespace, c.Job, c.Options, level)
-}
-
-// subtaskToken returns the token whose rights the subtasks of a live task have.
-func (t *TaskRecord) subtaskToken() string {
-	if d := t.Deployment(); d != nil {
-		return d.By
-	}
-	return t.By
 }
 
 // permitsSubtask checks the token of a subtask.
-func (s *State) permitsSubtask(parent *TaskRecord, c *Submit) Result {
-	r, d := s.permitsWork(parent.subtaskToken(), c), parent.Deployment()
-	if r.Code == OK || d == nil {
+func (s *State) permitsSubtask(parent *record.Task, c *record.Submit) record.Result {
+	r, d := s.permitsWork(parent.SubtaskToken(), c), parent.Deployment()
+	if r.Code == record.OK || d == nil {
 		return r
 	}
-	receiver := s.deployments.deploymentFor(c)
-	staysInService := d == receiver || d.switchesWith(receiver)
-	if _, lasts := s.access.tokenOfWork(d.By, s.Clock, s.Level); lasts.Code != OK && staysInService {
-		r = s.coversSubmit(receiver.remainingRights(), c)
+	receiver := s.deployments.DeploymentFor(c)
+	staysInService := d == receiver || d.SwitchesWith(receiver)
+	if _, lasts := s.access.TokenOfWork(d.By, s.Clock, s.Level); lasts.Code != record.OK && staysInService {
+		r = s.coversSubmit(receiver.RemainingRights(), c)
 	}
-	if r.Code != OK {
+	if r.Code != record.OK {
 		r.Detail += "; a deployed method has the rights of the token that has deployed it"
 	}
 	return r
-}
-
-// remainingRights stands for the deploying token after its revocation, so that the messages and timers within its service go on.
-func (d *Deployment) remainingRights() *Token {
-	return &Token{ID: d.By, Grant: Grant{Role: RoleRun, Namespaces: []string{d.Pattern}, Queues: []string{"*"}}}
-}
-
-// callsIn returns the live calls in the namespaces of a pattern, by their Order.
-func (l *liveList) callsIn(pattern string) []*TaskRecord {
-	return l.where(func(t *TaskRecord) bool { return t.callsMethod() && matches(pattern, t.Namespace) })
 }
 
 // neededMethod is a method that some work needs. It is zero if there is no such work.
@@ -219,60 +55,235 @@ type neededMethod struct {
 
 // findCaller names a loop, one of the calls, or a schedule in the namespaces of the pattern, whose
 // method is wanted. A loop comes before its parts, because cancelling those would make it fail.
-func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(method string) bool) (found neededMethod) {
+func (s *State) findCaller(pattern string, calls []*record.Task, wanted func(method string) bool) (found neededMethod) {
 	for w := range s.lasting(forCallers) {
-		method := kinds.CallIn(w.next.Body)
-		if !wanted(method) || !w.callsIn(pattern) {
+		method := kinds.CallIn(w.Next.Body)
+		if !wanted(method) || !w.CallsIn(pattern) {
 			continue
 		}
-		found = neededMethod{caller: w.label(), method: method, advice: w.howToStop()}
-		if w.kind == lastingLoop {
+		found = neededMethod{caller: w.Label(), method: method, advice: w.HowToStop()}
+		if w.Kind == record.LastingLoop {
 			return found
 		}
 		break
 	}
 	for _, t := range calls {
-		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.pending.cancellationOf(t) == nil {
+		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.pending.CancellationOf(t) == nil {
 			return neededMethod{caller: "the waiting task " + t.ID, method: method}
 		}
 	}
 	return found
 }
 
-// callsIn reports whether some work will call a method in a namespace of a pattern. A failed or
-// stopped loop does not count: its user may deploy a repair, and then resumes it with any method.
-func (w *lastingWork) callsIn(pattern string) bool {
-	if w.step != nil && !w.step.createsParts() {
-		return false
-	}
-	return slices.ContainsFunc(w.namespaces, func(name string) bool {
-		return callsMethod(name, "", w.next.Options) && matches(pattern, name)
-	})
-}
-
 // switchCalls gives live calls a new version, or none. No attempt of an earlier one can succeed afterwards.
-func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
+func (s *State) switchCalls(calls []*record.Task, d *record.Deployment) {
 	for _, t := range calls { // first, because the booking of an attempt depends on its version
 		switch {
-		case t.State != Running:
+		case t.State != record.Running:
 		case t.IsTransaction(): // only the report of a faulty worker makes a call one
 			s.revokeTransaction(t)
 		default:
 			s.revokeWithSuccessors(t)
 		}
 	}
-	for _, t := range slices.DeleteFunc(calls, func(t *TaskRecord) bool { return t.State.Final() }) {
-		if t.Options.resumable != nil {
-			t.dropResumable()
+	for _, t := range slices.DeleteFunc(calls, func(t *record.Task) bool { return t.State.Final() }) {
+		if t.Options.Resumable != nil {
+			t.DropResumable()
 			s.touch(t)
 		}
-		t.Options.deployment = d
-		s.memory.backlogs.move(t)
-		s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequirement
-		s.placement.SetPool(&t.placing, t.deployedPool())
-		t.updateRequirement(s.placement)
+		t.Options.Deployment = d
+		s.memory.Backlogs.Move(t)
+		s.placement.SetAvoided(&t.Placing, nil) // see placement.SetRequirement
+		s.placement.SetPool(&t.Placing, t.DeployedPool())
+		t.UpdateRequirement(s.placement)
 		s.updateBars(t)
 		s.updateSide(t)
 	}
 	s.reviewPlaces()
 }
+
+// A read of a deployed object has no task and no command. These queries give it the rights and the
+// workers that a call in the default queue would have.
+
+// TakesRead reports whether a worker may get a read of a namespace, however busy it is.
+func (s *State) TakesRead(w *record.Worker, d *record.Deployment, namespace string) bool {
+	lacks := func(need string) bool { return !slices.Contains(w.Has, need) }
+	if w.Drain || w.Slots == 0 || slices.ContainsFunc(d.Needs, lacks) {
+		return false
+	}
+	if d.Requires != nil && !w.Offer.Covers(d.Requires.Amounts) {
+		return false
+	}
+	if w.By == "" {
+		return true
+	}
+	token := s.access.Tokens.ByID[w.By]
+	return token != nil && (!token.LimitsWorkers() || token.Admits(&record.Task{Kind: record.Run, Namespace: namespace}))
+}
+
+// stopAheadAfter ends the work in advance in the slots for which a worker had more attempts than it could start.
+func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
+	if len(returned) == 0 {
+		s.workers.StopAhead(w)
+	}
+	for _, a := range returned {
+		var o placement.Pool
+		if t := s.tasks.ByID[a.Task]; t != nil {
+			o = t.Placing.Pool()
+		}
+		s.workers.StopAheadIn(w, o)
+	}
+}
+
+// dropAverages removes the averages of the pools that no deployment has any longer.
+func (s *State) dropAverages() {
+	pools := map[string]bool{}
+	for _, d := range s.deployments.Present {
+		pools[d.Pool.Name] = true
+	}
+	for _, w := range s.workers.List {
+		w.Averages = slices.DeleteFunc(w.Averages, func(a record.PoolAverage) bool {
+			if pools[a.Pool] {
+				return false
+			}
+			s.placement.SetAheadIn(&w.Place, a.Pool, 0)
+			s.workers.Touch(w)
+			return true
+		})
+	}
+}
+
+// Deployed calls for which a client waits take turns with all other deployed calls, such as timers
+// and messages. side.go in internal/placement has the rule, and this file gives each task its side.
+//
+// Only the first task of a line is a candidate, so turns never change the order within an object.
+// A call behind a due timer would therefore wait for the whole backlog in which that timer stands.
+// Instead, the call pulls the first task of its line out of the backlog, until it is first itself.
+//
+// No record has a side. It follows from the source of the task and from its line, also while the
+// task runs. So a replica that has just loaded its state counts the same attempts for each side.
+
+// setSide moves a task to a side, unless it has ended.
+func (s *State) setSide(t *record.Task, side placement.Side) {
+	if !t.Placing.Joined() {
+		return
+	}
+	w := s.workers.Get(t.Worker)
+	isBooked := w != nil && w.IsAssigned(t) // a task that is ending is still Running
+	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.Of(t), s.Level), isBooked)
+}
+
+// updatePulled must follow each change of a line.
+func (s *State) updatePulled(n *record.Namespace) {
+	before, now := s.pulled[n], n.ToPull()
+	if before == now {
+		return
+	}
+	delete(s.pulled, n)
+	if now != nil { // first, because a share without tasks forgets its last turn
+		s.pulled[n] = now
+		s.setSide(now, placement.Pulled)
+	}
+	if before != nil {
+		s.setSide(before, before.OwnSide(s.Level))
+	}
+}
+
+// updateSide derives the shares of a live task again. It must follow the end of a caller's wait, and
+// a change of the task's deployment, demand, token or loop.
+func (s *State) updateSide(t *record.Task) {
+	hasShares := s.Level >= since.CommonTurns || (s.Level >= since.ServedCallers && t.CallsMethod())
+	if !hasShares {
+		return
+	}
+	n := s.namespaces.Get(t.Namespace)
+	if n == nil || !n.Has(t) {
+		s.setSide(t, t.OwnSide(s.Level))
+		return
+	}
+	if s.pulled[n] == t {
+		delete(s.pulled, n)
+	}
+	n.CountAwaited(t, -1)
+	s.setSide(t, t.OwnSide(s.Level))
+	n.CountAwaited(t, 1)
+	s.updatePulled(n)
+}
+
+// beginSides derives the shares of the live tasks again, when the farm has reached a level that changes them.
+func (s *State) beginSides() {
+	mayChange := func(t *record.Task) bool {
+		keepsShares := s.Level < since.CommonTurns || s.jobs.Open[t.Job].HasToken()
+		return t.CallsMethod() || !keepsShares
+	}
+	tasks := s.live.Where(mayChange)
+	// The candidates leave their heaps meanwhile. A heap loses its last items and gains later ones without sorting.
+	var candidates []*record.Task
+	for _, t := range slices.Backward(tasks) {
+		if t.Placing.IsCandidate() {
+			candidates = append(candidates, t)
+			s.placement.Dequeue(&t.Placing)
+		}
+	}
+	for _, t := range tasks {
+		s.updateSide(t)
+	}
+	for _, t := range slices.Backward(candidates) {
+		s.placement.Requeue(&t.Placing)
+	}
+}
+
+// The removal of a deployment cancels all its calls, and the removal of a namespace cancels the messages that the
+// namespace has sent to itself. A Drop can cancel those and all timers. A pending event describes each of them.
+// It stays in pending.cancelled until the last of its calls has ended.
+
+// fewCalls is the number of calls that a removal cancels even beyond the portion, so that ordinary objects leave no pending event.
+const fewCalls = 8
+
+// cancelCalls begins a cancellation, and returns the calls that later entries will end.
+func (s *State) cancelCalls(n active.PendingEvent, calls []*record.Task) (left []*record.Task) {
+	n.UpTo = s.Order
+	for len(calls) > 0 && (len(calls) <= fewCalls || s.mayDo(record.Cancelling)) {
+		s.cancelCall(active.TakeFirst(&calls), &n)
+	}
+	if len(calls) == 0 {
+		return nil
+	}
+	s.pending.Cancelled.Push(n)
+	for _, t := range s.runningWhere(n.Cancels) {
+		s.cancelCall(t, &n)
+	}
+	return slices.DeleteFunc(calls, func(t *record.Task) bool { return t.State.Final() })
+}
+
+// cancelCall cancels a live call at once, also if it runs.
+func (s *State) cancelCall(t *record.Task, n *active.PendingEvent) {
+	s.entry.Spend(record.Cancelling, t)
+	if t.State == record.Running {
+		s.revokeWithSuccessors(t)
+	}
+	s.live.ApplyCause(t, n, s.Level)
+	s.finish(t, record.Cancelled, nil)
+}
+
+// cancelMoreCalls continues the cancellations.
+func (s *State) cancelMoreCalls() {
+	for behind := uint64(0); len(s.pending.Cancelled.List) > 0 && s.mayDo(record.Cancelling); {
+		n := &s.pending.Cancelled.List[0]
+		var next *record.Task
+		behind, _ = s.LiveFrom(behind, math.MaxInt, func(t *record.Task) bool {
+			if n.Cancels(t) {
+				next = t
+			}
+			return next == nil
+		})
+		if next == nil {
+			s.pending.Cancelled.Pop()
+			return // each search can visit all tasks
+		}
+		s.cancelCall(next, n)
+	}
+}
+
+// StillCancels reports whether later log entries will cancel more tasks because of a command that the state has applied.
+func (s *State) StillCancels(c record.Command) bool { return rowOf(c).stillCancels(s, c) }

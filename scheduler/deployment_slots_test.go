@@ -8,6 +8,8 @@ import (
 
 	"farm/internal/testutil/tier"
 	"farm/internal/work/resources"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // slotFarm has the worker n1 with one ordinary slot, and the deployments slow-* with three slots and quick-* without any.
@@ -15,29 +17,29 @@ type slotFarm struct{ *bank }
 
 func newSlotFarm(t *testing.T) slotFarm {
 	s := slotFarm{&bank{securedState: newSecuredState(t)}}
-	s.want(OK, "", &RaiseLevel{services})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.Services})
 	s.addWorker("n1")
-	s.want(OK, "", uploadOf("v1"))
-	s.want(OK, s.admin, withSlots("slow-*", 0, 3))
-	s.want(OK, s.admin, withSlots("quick-*", 0, 0))
+	s.want(record.OK, "", uploadOf("v1"))
+	s.want(record.OK, s.admin, withSlots("slow-*", 0, 3))
+	s.want(record.OK, s.admin, withSlots("quick-*", 0, 0))
 	return s
 }
 
-func withSlots(pattern string, base uint64, slots uint32) *Deploy {
+func withSlots(pattern string, base uint64, slots uint32) *record.Deploy {
 	c := deployCommand(pattern, "v1", base, "A.Pay")
 	c.Deployment.Slots = slots
 	return c
 }
 
 func (s slotFarm) addWorker(id string) {
-	s.want(OK, "", &WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: 1, Has: runsEverything, Offer: Offer{Amounts: resources.Amounts{CPUs: 1}}})
+	s.want(record.OK, "", &record.WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: 1, Has: runsEverything, Offer: record.Offer{Amounts: resources.Amounts{CPUs: 1}}})
 }
 
 // call submits one call to each of n objects. The tasks have the names of their objects.
 func (s slotFarm) call(prefix string, n int) {
 	for i := range n {
 		name := fmt.Sprint(prefix, i)
-		s.want(OK, s.admin, methodCall(name, name, "A.Pay", ""))
+		s.want(record.OK, s.admin, methodCall(name, name, "A.Pay", ""))
 	}
 }
 
@@ -56,17 +58,17 @@ func TestOwnSlotsAreBesideTheOrdinaryOnes(t *testing.T) {
 		t.Errorf("the call waits for %q, want %q", got, want)
 	}
 	whole := methodCall("whole", "slow-whole", "A.Pay", "")
-	whole.Options.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
-	s.want(OK, s.admin, whole)
-	s.wantState("whole", Running)
+	whole.Options.Requires = &record.Requirements{Amounts: resources.Amounts{CPUs: 1}}
+	s.want(record.OK, s.admin, whole)
+	s.wantState("whole", record.Running)
 	if _, slots := s.state.Task("whole").OwnSlots(); slots != 0 {
 		t.Error("a call with resources has no ordinary slot")
 	}
-	s.report("slow-0", Complete{Status: Success, Duration: second})
-	s.wantState("slow-3", Running)
-	s.wantState("slow-4", Queued)
-	s.want(OK, "", &Return{Worker: "n1", Incarnation: 1, Attempts: []AttemptRef{{"slow-1", 1}}})
-	if got := s.state.Worker("n1").Average; got != initialAverage {
+	s.report("slow-0", record.Complete{Status: record.Success, Duration: record.Second})
+	s.wantState("slow-3", record.Running)
+	s.wantState("slow-4", record.Queued)
+	s.want(record.OK, "", &record.Return{Worker: "n1", Incarnation: 1, Attempts: []record.AttemptRef{{Task: "slow-1", Number: 1}}})
+	if got := s.state.Worker("n1").Average; got != record.InitialAverage {
 		t.Errorf("the calls have changed the average of the ordinary slots to %d", got)
 	}
 	s.addWorker("n2")
@@ -77,35 +79,35 @@ func TestQuickCallsComeInAdvanceOfOwnSlots(t *testing.T) {
 	s := newSlotFarm(t)
 	s.call("slow-", 60)
 	for i := range 30 {
-		s.report(fmt.Sprint("slow-", i), Complete{Status: Success})
+		s.report(fmt.Sprint("slow-", i), record.Complete{Status: record.Success})
 	}
 	s.wantAssigned("n1", 30)
-	s.want(OK, s.admin, methodCall("call", "slow-30", "A.Pay", ""))
-	s.want(OK, s.admin, &Submit{ID: "cell", Namespace: "slow-30", Kind: Run})
-	s.wantState("call", Running)
-	s.wantState("cell", Queued) // it needs an ordinary slot
+	s.want(record.OK, s.admin, methodCall("call", "slow-30", "A.Pay", ""))
+	s.want(record.OK, s.admin, &record.Submit{ID: "cell", Namespace: "slow-30", Kind: record.Run})
+	s.wantState("call", record.Running)
+	s.wantState("cell", record.Queued) // it needs an ordinary slot
 }
 
 func TestNewVersionChangesTheSlots(t *testing.T) {
 	s := newSlotFarm(t)
 	s.call("slow-", 9)
-	s.want(OK, s.admin, withSlots("slow-*", 1, 5))
+	s.want(record.OK, s.admin, withSlots("slow-*", 1, 5))
 	s.wantAssigned("n1", 5)
-	s.report("slow-0", Complete{Status: Success, Duration: second})
-	s.want(OK, s.admin, withSlots("slow-*", 2, 0))
-	if w := s.state.Worker("n1"); w.Busy() != 1 || len(w.averages) > 0 {
-		t.Errorf("the worker has %d busy slots and the averages %v", w.Busy(), w.averages)
+	s.report("slow-0", record.Complete{Status: record.Success, Duration: record.Second})
+	s.want(record.OK, s.admin, withSlots("slow-*", 2, 0))
+	if w := s.state.Worker("n1"); w.Busy() != 1 || len(w.Averages) > 0 {
+		t.Errorf("the worker has %d busy slots and the averages %v", w.Busy(), w.Averages)
 	}
 	both := withSlots("slow-*", 3, 5)
-	both.Deployment.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
-	s.want(Invalid, s.admin, both)
+	both.Deployment.Requires = &record.Requirements{Amounts: resources.Amounts{CPUs: 1}}
+	s.want(record.Invalid, s.admin, both)
 }
 
 func TestPatternsOfAServiceShareTheirSlots(t *testing.T) {
 	s := newSlotFarm(t)
 	service := withSlots("a-*", 0, 3)
-	service.Others = []Deploy{*withSlots("b-*", 0, 3)}
-	s.want(OK, s.admin, service)
+	service.Others = []record.Deploy{*withSlots("b-*", 0, 3)}
+	s.want(record.OK, s.admin, service)
 	s.call("a-", 2)
 	s.call("b-", 2)
 	s.wantAssigned("n1", 3)
@@ -114,18 +116,18 @@ func TestPatternsOfAServiceShareTheirSlots(t *testing.T) {
 func TestPatternsWithDifferentSlotsDoNotShareThem(t *testing.T) {
 	s := newSlotFarm(t)
 	service := withSlots("a-*", 0, 3)
-	service.Others = []Deploy{*withSlots("b-*", 0, 1)}
-	s.want(OK, s.admin, service)
+	service.Others = []record.Deploy{*withSlots("b-*", 0, 1)}
+	s.want(record.OK, s.admin, service)
 	s.call("a-", 2)
 	s.call("b-", 1)
-	s.wantState("b-0", Running)
+	s.wantState("b-0", record.Running)
 }
 
 func TestLostWorkerCountsAgainstCallsInOwnSlots(t *testing.T) {
 	s := newSlotFarm(t)
 	s.call("slow-", 3)
 	s.call("quick-", 2)
-	s.want(OK, "", &WorkerLost{Worker: "n1", Incarnation: 1, Guess: true})
+	s.want(record.OK, "", &record.WorkerLost{Worker: "n1", Incarnation: 1, Guess: true})
 	for id, want := range map[string]uint32{"slow-2": 1, "quick-0": 1, "quick-1": 0} {
 		if got := s.state.Task(id).Losses; got != want {
 			t.Errorf("%s has %d losses, want %d", id, got, want)
@@ -142,17 +144,17 @@ func TestSlotHolders(t *testing.T) {
 		}
 	}
 	s.call("slow-", 3)
-	s.want(OK, s.admin, methodCall("second", "slow-0", "A.Pay", ""))
-	want(longWait, 0)
+	s.want(record.OK, s.admin, methodCall("second", "slow-0", "A.Pay", ""))
+	want(record.LongWait, 0)
 	s.call("slow-more", 1)
 	want(0, 0)
-	want(longWait, 1)
+	want(record.LongWait, 1)
 	s.call("quick-", 60)
-	want(longWait, 2)
+	want(record.LongWait, 2)
 }
 
 // randomStep returns a command for the present state, and its token.
-func (s slotFarm) randomStep(random *rand.Rand, id string) (c Command, by string) {
+func (s slotFarm) randomStep(random *rand.Rand, id string) (c record.Command, by string) {
 	prefix := []string{"slow-", "quick-"}[random.IntN(2)]
 	name := fmt.Sprint(prefix, random.IntN(12))
 	switch head, step := s.state.Head(name), random.IntN(40); {
@@ -160,13 +162,13 @@ func (s slotFarm) randomStep(random *rand.Rand, id string) (c Command, by string
 		d := s.state.DeploymentOf(name)
 		return withSlots(d.Pattern, d.Version, (d.Slots+1)%4), s.admin
 	case step < 3:
-		return &Submit{ID: id, Namespace: name, Kind: Run}, s.admin
-	case step < 10, head == nil, head.State != Running:
+		return &record.Submit{ID: id, Namespace: name, Kind: record.Run}, s.admin
+	case step < 10, head == nil, head.State != record.Running:
 		return methodCall(id, name, "A.Pay", ""), s.admin
 	case step == 10:
-		return &Return{Worker: head.Worker, Incarnation: 1, Attempts: []AttemptRef{{head.ID, head.Attempt}}}, ""
+		return &record.Return{Worker: head.Worker, Incarnation: 1, Attempts: []record.AttemptRef{{Task: head.ID, Number: head.Attempt}}}, ""
 	default:
-		return &Complete{Task: head.ID, Attempt: head.Attempt, Worker: head.Worker, Incarnation: 1, Epoch: head.Epoch, Status: Success}, ""
+		return &record.Complete{Task: head.ID, Attempt: head.Attempt, Worker: head.Worker, Incarnation: 1, Epoch: head.Epoch, Status: record.Success}, ""
 	}
 }
 
@@ -178,8 +180,8 @@ func TestLoadedStateFillsOwnSlotsAlike(t *testing.T) {
 	loaded.addWorker("n2")
 	describe := func(s slotFarm) (b []byte) {
 		for _, w := range s.state.Workers() {
-			b = fmt.Appendln(b, w.averages, w.place.Load(), w.place.LoadIn(s.state.DeploymentOf("slow-").pool))
-			for _, x := range w.assigned() {
+			b = fmt.Appendln(b, w.Averages, w.Place.Load(), w.Place.LoadIn(s.state.DeploymentOf("slow-").Pool))
+			for _, x := range w.AssignedTasks() {
 				b = fmt.Append(b, x.ID, " ")
 			}
 		}
@@ -187,11 +189,11 @@ func TestLoadedStateFillsOwnSlotsAlike(t *testing.T) {
 	}
 	for i := range 800 {
 		c, by := running.randomStep(random, fmt.Sprint("t", i))
-		running.want(OK, by, c)
+		running.want(record.OK, by, c)
 		if by != "" {
 			by = loaded.admin
 		}
-		loaded.want(OK, by, c)
+		loaded.want(record.OK, by, c)
 		loaded.state = mustLoad(loaded.state.settled())
 		if got, want := describe(loaded), describe(running); !bytes.Equal(got, want) {
 			t.Fatalf("after step %d the loaded state has\n%s\nwant\n%s", i, got, want)

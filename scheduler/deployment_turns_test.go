@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // renewals is a farm with one worker and a deployment for all namespaces. The first letter of
@@ -21,10 +24,10 @@ type renewals struct {
 
 // newRenewals gives the worker ordinary slots, or the deployment slots of its own.
 func newRenewals(t *testing.T, level uint64, slots uint32, own bool) *renewals {
-	f := &renewals{t: t, s: mustLoad(plainRecords{}), took: second}
-	f.step(&RaiseLevel{level})
-	f.step(&WorkerUp{Worker: "w", Node: "w", Incarnation: 1, Slots: slots, Has: runsEverything})
-	f.s.workers.stopAhead(f.s.Worker("w"))
+	f := &renewals{t: t, s: mustLoad(plainRecords{}), took: record.Second}
+	f.step(&record.RaiseLevel{Level: level})
+	f.step(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 1, Slots: slots, Has: runsEverything})
+	f.s.workers.StopAhead(f.s.Worker("w"))
 	f.step(uploadOf("v1"))
 	deploy := deployCommand("*", "v1", 0, "A.Pay", "A.Tick")
 	if own {
@@ -35,11 +38,11 @@ func newRenewals(t *testing.T, level uint64, slots uint32, own bool) *renewals {
 }
 
 // step applies a command, and checks that a replica which has just loaded its state does the same.
-func (f *renewals) step(c Command) {
+func (f *renewals) step(c record.Command) {
 	f.t.Helper()
 	loaded := mustLoad(f.s.settled())
 	f.s.Effects()
-	if r := f.s.Step(c); r.Code != OK {
+	if r := f.s.Step(c); r.Code != record.OK {
 		f.t.Fatalf("%T: %v", c, r)
 	}
 	loaded.Step(c)
@@ -49,7 +52,7 @@ func (f *renewals) step(c Command) {
 }
 
 // submit submits n tasks, each to an object with its ID unless adjust changes that. It lets the timers become due.
-func (f *renewals) submit(prefix string, n int, adjust ...func(*Submit)) {
+func (f *renewals) submit(prefix string, n int, adjust ...func(*record.Submit)) {
 	f.t.Helper()
 	for i := range n {
 		id := fmt.Sprint(prefix, i)
@@ -65,18 +68,18 @@ func (f *renewals) submit(prefix string, n int, adjust ...func(*Submit)) {
 	f.s.Advance(f.s.Clock + 1)
 }
 
-func toObject(name string) func(*Submit) { return func(c *Submit) { c.Namespace = name } }
+func toObject(name string) func(*record.Submit) { return func(c *record.Submit) { c.Namespace = name } }
 
-func withQueueAndKey(queue, key string) func(*Submit) {
-	return func(c *Submit) { c.Options.Queue, c.Options.Key = queue, key }
+func withQueueAndKey(queue, key string) func(*record.Submit) {
+	return func(c *record.Submit) { c.Options.Queue, c.Options.Key = queue, key }
 }
 
 // finish ends the oldest attempt n times, and returns the first letters of the tasks.
 func (f *renewals) finish(n int) (letters string) {
 	f.t.Helper()
 	for range n {
-		t := f.s.Worker("w").assigned()[0]
-		f.step(&Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Epoch: t.Epoch, Status: Success, Duration: f.took})
+		t := f.s.Worker("w").AssignedTasks()[0]
+		f.step(&record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Epoch: t.Epoch, Status: record.Success, Duration: f.took})
 		f.ended = append(f.ended, t.ID)
 		letters += t.ID[:1]
 	}
@@ -93,7 +96,7 @@ func (f *renewals) wantOrder(want string) {
 func TestCallersAndTimersShareTheSlots(t *testing.T) {
 	for _, own := range []bool{false, true} {
 		for slots := 1; slots <= 4; slots++ {
-			f := newRenewals(t, servedCallers, uint32(slots), own)
+			f := newRenewals(t, since.ServedCallers, uint32(slots), own)
 			f.submit("t", 20)
 			f.submit("c", 20)
 			f.finish(slots)
@@ -106,23 +109,23 @@ func TestCallersAndTimersShareTheSlots(t *testing.T) {
 }
 
 func TestTimersPassABacklogOfCalls(t *testing.T) {
-	f := newRenewals(t, servedCallers, 1, false)
+	f := newRenewals(t, since.ServedCallers, 1, false)
 	f.submit("c", 6)
 	f.submit("t", 2)
 	f.wantOrder("ctctcccc")
 }
 
 func TestTurnsOfCallersBeginWithTheLevel(t *testing.T) {
-	f := newRenewals(t, servedCallers-1, 1, true)
+	f := newRenewals(t, since.ServedCallers-1, 1, true)
 	f.submit("t", 8)
 	f.submit("c", 2)
 	f.wantOrder("ttt")
-	f.step(&RaiseLevel{servedCallers})
+	f.step(&record.RaiseLevel{Level: since.ServedCallers})
 	f.wantOrder("tctcttt")
 }
 
 func TestCallPullsTheTimerOfItsObject(t *testing.T) {
-	f := newRenewals(t, servedCallers, 1, true)
+	f := newRenewals(t, since.ServedCallers, 1, true)
 	f.submit("t", 10)
 	f.submit("c", 1, toObject("t9"))
 	f.finish(4)
@@ -132,8 +135,8 @@ func TestCallPullsTheTimerOfItsObject(t *testing.T) {
 }
 
 func TestCallerWhoLeavesPullsNothing(t *testing.T) {
-	for _, leave := range []Command{&Detach{ID: "c0"}, &Cancel{ID: "c0"}} {
-		f := newRenewals(t, servedCallers, 1, true)
+	for _, leave := range []record.Command{&record.Detach{ID: "c0"}, &record.Cancel{ID: "c0"}} {
+		f := newRenewals(t, since.ServedCallers, 1, true)
 		f.submit("t", 4)
 		f.submit("m", 1)
 		f.submit("c", 1, toObject("m0"))
@@ -143,7 +146,7 @@ func TestCallerWhoLeavesPullsNothing(t *testing.T) {
 }
 
 func TestPulledLineStarvesNobody(t *testing.T) {
-	f := newRenewals(t, servedCallers, 1, true)
+	f := newRenewals(t, since.ServedCallers, 1, true)
 	f.submit("m", 8, toObject("total"))
 	f.submit("t", 4)
 	f.submit("count", 1, toObject("total"))
@@ -153,10 +156,10 @@ func TestPulledLineStarvesNobody(t *testing.T) {
 
 // Quick messages follow each other in their slot, and never become candidates.
 func TestLongLinesGiveWayToACall(t *testing.T) {
-	f := newRenewals(t, servedCallers, 1, false)
-	f.took = lookahead / 2
-	for f.s.Worker("w").ahead() == 0 {
-		f.s.workers.measure(f.s.Worker("w"), f.took-1000)
+	f := newRenewals(t, since.ServedCallers, 1, false)
+	f.took = record.Lookahead / 2
+	for f.s.Worker("w").Ahead() == 0 {
+		f.s.workers.Measure(f.s.Worker("w"), f.took-1000)
 	}
 	f.submit("ma", 15, toObject("a"))
 	f.submit("mb", 15, toObject("b"))
@@ -168,11 +171,11 @@ func TestLongLinesGiveWayToACall(t *testing.T) {
 }
 
 func TestTurnsOfCallersKeepLimitsAndPriorities(t *testing.T) {
-	limitQueue, limitKeys := SetQueue{Name: "q", Concurrency: new(uint32(5))}, SetQueue{Name: "q", KeyConcurrency: new(uint32(5))}
+	limitQueue, limitKeys := record.SetQueue{Name: "q", Concurrency: new(uint32(5))}, record.SetQueue{Name: "q", KeyConcurrency: new(uint32(5))}
 	in := withQueueAndKey
 	for name, c := range map[string]struct {
-		limit         SetQueue
-		timers, calls func(*Submit)
+		limit         record.SetQueue
+		timers, calls func(*record.Submit)
 		want          string
 	}{
 		"the same limited queue":    {limitQueue, in("q", ""), in("q", ""), "ttttcc"},
@@ -181,12 +184,12 @@ func TestTurnsOfCallersKeepLimitsAndPriorities(t *testing.T) {
 		"timers in a limited queue": {limitQueue, in("q", ""), in("", ""), "tctctt"},
 		"calls in a limited queue":  {limitQueue, in("", ""), in("q", ""), "tctctt"},
 		"calls with a limited key":  {limitKeys, in("q", ""), in("q", "a"), "tctctt"},
-		"urgent timers":             {limitQueue, func(c *Submit) { c.Priority = 1 }, in("", ""), "ttttcc"},
-		"urgent calls":              {limitQueue, in("", ""), func(c *Submit) { c.Priority = 1 }, "tccttt"},
-		"calls with a request":      {limitQueue, in("", ""), func(c *Submit) { c.Options.Requires = &Requirements{Duration: second} }, "tctctt"},
+		"urgent timers":             {limitQueue, func(c *record.Submit) { c.Priority = 1 }, in("", ""), "ttttcc"},
+		"urgent calls":              {limitQueue, in("", ""), func(c *record.Submit) { c.Priority = 1 }, "tccttt"},
+		"calls with a request":      {limitQueue, in("", ""), func(c *record.Submit) { c.Options.Requires = &record.Requirements{Duration: record.Second} }, "tctctt"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newRenewals(t, servedCallers, 1, false)
+			f := newRenewals(t, since.ServedCallers, 1, false)
 			f.step(&c.limit)
 			f.submit("t", 4, c.timers)
 			f.submit("c", 2, c.calls)
@@ -196,8 +199,8 @@ func TestTurnsOfCallersKeepLimitsAndPriorities(t *testing.T) {
 }
 
 func TestCallBehindALimitDelaysNoOtherCall(t *testing.T) {
-	f := newRenewals(t, servedCallers, 1, false)
-	f.step(&SetQueue{Name: "q", Concurrency: new(uint32(5))})
+	f := newRenewals(t, since.ServedCallers, 1, false)
+	f.step(&record.SetQueue{Name: "q", Concurrency: new(uint32(5))})
 	f.submit("t", 3)
 	f.submit("m", 2, withQueueAndKey("q", ""))
 	f.submit("charge", 1, withQueueAndKey("q", ""))
@@ -206,8 +209,8 @@ func TestCallBehindALimitDelaysNoOtherCall(t *testing.T) {
 }
 
 func TestCallNamesThePausedTaskAhead(t *testing.T) {
-	f := newRenewals(t, servedCallers, 1, false)
-	f.step(&SetQueue{Name: "billing", Paused: new(true)})
+	f := newRenewals(t, since.ServedCallers, 1, false)
+	f.step(&record.SetQueue{Name: "billing", Paused: new(true)})
 	f.submit("t", 1, toObject("plan"), withQueueAndKey("billing", ""))
 	f.submit("c", 2, toObject("plan"))
 	const want = "its turn in namespace plan, behind task t0 of queue billing, which is paused"
@@ -220,22 +223,22 @@ func TestCallNamesThePausedTaskAhead(t *testing.T) {
 func TestSidesFollowFromTheRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{servedCallers - 1})
+		s.Step(&record.RaiseLevel{Level: since.ServedCallers - 1})
 		g := &deployingTraffic{traffic: newTraffic(rapid.Uint64().Draw(t, "seed"), s)}
 		if rapid.Bool().Draw(t, "sharing") {
 			g.share()
 		}
-		playHistory(t, g.traffic, func() Command {
-			for id, x := range mustLoad(g.s.settled()).tasks.byID {
-				if got, want := g.s.tasks.byID[id].placing.Side(), x.placing.Side(); got != want {
+		playHistory(t, g.traffic, func() record.Command {
+			for id, x := range mustLoad(g.s.settled()).tasks.ByID {
+				if got, want := g.s.tasks.ByID[id].Placing.Side(), x.Placing.Side(); got != want {
 					t.Fatalf("task %s has side %d, and %d after loading", id, got, want)
 				}
 			}
 			switch {
 			case g.one(30):
-				return &RaiseLevel{servedCallers}
+				return &record.RaiseLevel{Level: since.ServedCallers}
 			case g.one(20):
-				return &Detach{ID: g.task()}
+				return &record.Detach{ID: g.task()}
 			}
 			return g.next()
 		})
@@ -243,9 +246,9 @@ func TestSidesFollowFromTheRecords(t *testing.T) {
 }
 
 func TestCallBehindItsKeyDelaysNoOtherCall(t *testing.T) {
-	for _, other := range []func(*Submit){withQueueAndKey("", ""), withQueueAndKey("q", ""), withQueueAndKey("q", "b")} {
-		f := newRenewals(t, servedCallers, 1, false)
-		f.step(&SetQueue{Name: "q", KeyConcurrency: new(uint32(5))})
+	for _, other := range []func(*record.Submit){withQueueAndKey("", ""), withQueueAndKey("q", ""), withQueueAndKey("q", "b")} {
+		f := newRenewals(t, since.ServedCallers, 1, false)
+		f.step(&record.SetQueue{Name: "q", KeyConcurrency: new(uint32(5))})
 		f.submit("t", 4, withQueueAndKey("q", "a"))
 		f.submit("charge", 1, withQueueAndKey("q", "a"))
 		f.submit("c", 1, other)

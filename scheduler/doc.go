@@ -5,11 +5,11 @@
 // The package reads no clock, random number or file, depends on no map order, and starts no
 // goroutine. TestPurity parses the source to enforce this. Time is an argument: the leader
 // puts its time into each log entry, and Advance never lets the clock of the state run
-// backwards. calendar.go describes log time and calendar time.
+// backwards. farm.go describes log time and calendar time.
 //
 // The message with which Step fails a task is part of the state, because the task stores it.
 // Such a message can only change with a new feature level, like any other rule of Step (see
-// level.go).
+// since/since.go).
 //
 // # Parts of the state
 //
@@ -61,7 +61,7 @@
 //	placement       the tasks that can start, and the capacity of the workers
 //
 // Package internal/placement chooses the next task and its worker. workers and queues pass their
-// changes to it. State tells it which tasks can start, and assigns them (task_assign.go).
+// changes to it. State tells it which tasks can start, and assigns them (assign.go).
 //
 // The remaining fields describe the whole farm, or work in progress:
 //
@@ -70,7 +70,7 @@
 //	workerless, commits, heldBack  work that followUp does before the command ends
 //	extensible, cancelled          the same
 //	stopping                       the same, for jobs
-//	entry                          the portion that the current log entry has used, see portion.go
+//	entry                          the portion that the current log entry has used, see budget.go
 //	pending, folding               the changes of many tasks that later entries continue
 //	effects, effectsTaken          the orders for the leader
 //	rec, dirtyTasks, encoder       the records, and the tasks that Settle must write to them
@@ -83,7 +83,7 @@
 // part knows State. So write a rule as a method of the part or record that it needs, and pass the
 // level, the time or a moment:
 //
-//	func (l *stepStore) loseStretch(x *stepRecord, cause string, now int64)
+//	func (l *Store) LoseStretch(x *Step, cause string, now int64)
 //
 // State has the rules that join several parts, the functions in the columns of rows, and the queries.
 // TestStateGainsNoMethods fails if their number rises.
@@ -115,18 +115,18 @@
 //
 //   - Each command has a row with its right, its need of space, the files that it will hold and its
 //     audit event. rules.go has the columns, and the files SUBJECT_rules.go have the rows.
-//   - lasting.go lists the work that keeps a token, code or files after its command, and says which
+//   - access_handover.go lists the work that keeps a token, code or files after its command, and says which
 //     kinds each check of that work gets.
 //
 // # Namespaces
 //
-// The tasks of a namespace take effect one at a time, in the order of TaskRecord.Order. A namespace
+// The tasks of a namespace take effect one at a time, in the order of Task.Order. A namespace
 // is placed on one worker, its holder, and each placement has a new epoch. The holder
 // receives several tasks of the namespace at once and runs them one after the other on its
 // own copy. Each Complete names the version from which the attempt started. Step refuses a
 // report that does not continue from the current version.
 //
-// The report of a current attempt gets a verdict (task_verdict.go), which applyReport carries out.
+// The report of a current attempt gets a verdict (report.go), which applyReport carries out.
 //
 // Patch, Drop, Restore and Fork need no worker: Step carries them out when it is their turn.
 // Each version of a namespace has an undo record, and the state keeps the last
@@ -134,23 +134,23 @@
 // as one change, which makes a new version.
 //
 // A task can also import other namespaces (transaction.go), or leave the queues until a
-// namespace changes (transaction_blocked.go). Transactions with the same namespaces follow each other
-// on one worker too (transaction_series.go).
+// namespace changes (transaction_wait.go). Transactions with the same namespaces follow each other
+// on one worker too (transaction.go).
 //
-// A transaction takes its places in task_line.go. Step checks its stamps and applies its writes
-// (transaction_access.go), or runs it again (transaction_rerun.go). It leaves its lines while no worker can run it
-// (transaction_stranded.go), and those that it has reserved while a limit holds it back (transaction_held.go).
+// A transaction takes its places in assign.go. Step checks its stamps and applies its writes
+// (transaction.go), or runs it again (transaction_wait.go). It leaves its lines while no worker can run it
+// (transaction_wait.go), and those that it has reserved while a limit holds it back (transaction_wait.go).
 //
 // The methods in a namespace can belong to a deployment, whose present version supplies their code (deployment_calls.go). A method
-// can remove its namespace together with its timers (task_messages.go).
+// can remove its namespace together with its timers (subtask.go).
 //
 // # Steps, loops and stretches
 //
 // A step runs one task, its part, in each namespace of a group, and withholds the messages of the
-// parts until their receivers are ready (steps.go). A loop is a step whose parts the scheduler creates
-// itself, round after round (steps_loop.go). Its tasks vanish with their round, and its journal keeps
-// their output, values and files (journal.go). Many rounds form a stretch.
-// Their changes stay on the workers as drafts, until a store commits them together (steps_stretch.go).
+// parts until their receivers are ready (loops/step.go). A loop is a step whose parts the scheduler creates
+// itself, round after round (loop.go). Its tasks vanish with their round, and its journal keeps
+// their output, values and files (loops/history.go). Many rounds form a stretch.
+// Their changes stay on the workers as drafts, until a store commits them together (loop_interval.go).
 //
 // An event only counts, and marks its step as changed. Before the command ends, followUp calls
 // advanceStep, which draws the consequences. One round of a loop takes this way:
@@ -158,9 +158,9 @@
 //	openStep       records the loop, after the client has checked its options (tasks/loop_stores.go)
 //	advanceLoop    begins a round when all tasks of the round before have succeeded
 //	beginStretch   opens a stretch, if the loop has an interval and an ordinary round has succeeded
-//	layOut         gives the members their holders, on the slots that the loop keeps (steps_foothold.go)
+//	LayOut         gives the members their holders, on the slots that the loop keeps (loops/reservation.go)
 //	createParts    creates the parts, which are assigned like other tasks
-//	placeOnDraft   keeps a member with a draft on its holder, even if that drains (steps_stretch_end.go)
+//	placeOnDraft   keeps a member with a draft on its holder, even if that drains (loops/drain.go)
 //	DraftOf        gives the leader the stretch and the member's count of tasks, for the assignment
 //	judgeReport    checks the report of the worker
 //	lossInReport   compares the stretch and the count in the report with the record
@@ -174,41 +174,41 @@
 //
 // Between DraftOf and the report, the worker compares the count with its own before any code runs
 // (internal/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing
-// or a task fails, dropStretch takes the loop back to its stored round (steps_stretch_loss.go).
+// or a task fails, dropStretch takes the loop back to its stored round (loops/loss.go).
 //
-// Most rounds of a stretch skip this way: in a sprint, the leader runs them without tasks (steps_sprint.go).
+// Most rounds of a stretch skip this way: in a sprint, the leader runs them without tasks (loops/fastpath.go).
 //
 // # Jobs
 //
-//   - A map knows the ranges of inputs that it has received, and refuses them a second time (job_received.go).
-//   - It stops at its limit of failed inputs (job_stop.go). A retry can raise the limits of its inputs (job_raise.go).
-//   - Its fold waits for the task that resets the variables (job_begin.go), and fails if another job changes them
-//     (job_foldguard.go). Retried inputs keep their turn in an ordered fold (job_foldorder.go).
-//   - A task that may reuse a result succeeds at its submission if a kept task has its fingerprint (task_reuse.go).
-//   - A job counts the results, failures and time of each worker (job_tally.go), and its tasks' usage (task_usage.go).
-//   - A repeated HTTP request acts only on the job that the first request has found (receipt.go).
+//   - A map knows the ranges of inputs that it has received, and refuses them a second time (record/job.go).
+//   - It stops at its limit of failed inputs (job_end.go). A retry can raise the limits of its inputs (job_retry.go).
+//   - Its fold waits for the task that resets the variables (job_fold.go), and fails if another job changes them
+//     (job_fold.go). Retried inputs keep their turn in an ordered fold (job_fold.go).
+//   - A task that may reuse a result succeeds at its submission if a kept task has its fingerprint (active/task_reuse.go).
+//   - A job counts the results, failures and time of each worker (active/job.go), and its tasks' usage (record/report.go).
+//   - A repeated HTTP request acts only on the job that the first request has found (apply.go).
 //
 // # Workers
 //
 //   - A silent worker stays in the state with its long attempts, until it is heard or their time is over
-//     (worker_patience.go).
+//     (worker_loss.go).
 //   - A lost attempt stays resumable until its task gets another attempt or ends. A returning worker resumes such
-//     attempts before it gets any assignment (worker_return.go).
+//     attempts before it gets any assignment (worker_loss.go).
 //   - An attempt that ends as Unfit or Disturbed uses no retry (task_fault.go). A task whose attempts are returned too
-//     often shows as a problem (task_circling.go).
-//   - Failures mark a worker for their work (worker_health.go), and a worker on which the inputs of a job fail in a row
-//     cools down (worker_streak.go).
-//   - Drains and stops by operators belong to the name of a worker, and outlast its record (worker_order.go).
-//   - A worker machine belongs to its token, whose patterns keep other tasks from it (worker_machine.go).
+//     often shows as a problem (task_fault.go).
+//   - Failures mark a worker for their work (workers/health.go), and a worker on which the inputs of a job fail in a row
+//     cools down (workers/cooldown.go).
+//   - Drains and stops by operators belong to the name of a worker, and outlast its record (workers/worker.go).
+//   - A worker machine belongs to its token, whose patterns keep other tasks from it (worker.go).
 //
 // # Second attempts
 //
-// A straggler of a job can have a second attempt on another worker. job_speculation.go starts it, and task_second.go
+// A straggler of a job can have a second attempt on another worker. speculation.go starts it, and speculation.go
 // lets only one of the two take effect.
 //
 // # Restores
 //
-// refound.go turns the state of a backup into that of a new farm, which can begin paused (pause.go).
+// farm.go turns the state of a backup into that of a new farm, which can begin paused (farm.go).
 //
 // # Records
 //

@@ -6,16 +6,20 @@ import (
 	"slices"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
 )
 
 // ScaleRetention divides the greatest numbers of finished tasks. A state that is loaded has the usual limits again.
 func (s *State) ScaleRetention(divisor uint64) {
-	s.retention.limits = usualRetentionLimits()
-	s.retention.limits.class.count /= divisor
-	s.retention.limits.failures.count = s.retention.limits.class.count * (MaxFailed / MaxFinished)
-	s.retention.limits.keep.count = s.retention.limits.class.count * (MaxWithKeep / MaxFinished)
-	s.retention.limits.lasting.count = max(MaxKeptFailures/divisor, 2)
+	s.retention.Limits = retention.UsualRetentionLimits()
+	s.retention.Limits.Class.Count /= divisor
+	s.retention.Limits.Failures.Count = s.retention.Limits.Class.Count * (retention.MaxFailed / record.MaxFinished)
+	s.retention.Limits.Keep.Count = s.retention.Limits.Class.Count * (retention.MaxWithKeep / record.MaxFinished)
+	s.retention.Limits.Lasting.Count = max(retention.MaxKeptFailures/divisor, 2)
 }
 
 // HasUsualSeed reports whether the generated cases are those of the gate. Only these must meet each
@@ -33,20 +37,20 @@ var (
 	UploadOf      = uploadOf
 	WorkOptions   = workOptions
 
-	DescribeEffect = Effect.describe
+	DescribeEffect = describe
 	UseUpPortions  = (*State).useUpPortions
 )
 
 // StepOf returns the ID of the step or loop to which a task belongs, or "".
-func StepOf(t *TaskRecord) string {
-	if t.link() == nil {
+func StepOf(t *record.Task) string {
+	if t.Link() == nil {
 		return ""
 	}
-	return t.link().id
+	return t.Link().ID
 }
 
 // MemoryForSmallPortions is the greatest limit with which each portion has one task.
-const MemoryForSmallPortions = portionPart * (taskMemory - 1)
+const MemoryForSmallPortions = active.PortionPart * (record.TaskMemory - 1)
 
 // CheckInvariants compares all redundant data of a state.
 func CheckInvariants(s *State) error {
@@ -65,14 +69,14 @@ func CheckInvariants(s *State) error {
 
 // checkSeats compares the slots that the placement keeps with the footholds of the loops.
 func checkSeats(s *State) error {
-	for _, w := range s.workers.list {
+	for _, w := range s.workers.List {
 		var seated []placement.Loop
-		for _, x := range s.steps.loops {
-			if x.foothold.seatOn(w.ID).slots > 0 {
-				seated = append(seated, x.asTenant())
+		for _, x := range s.steps.Loops {
+			if x.Foothold.SeatOn(w.ID).Slots > 0 {
+				seated = append(seated, x.AsTenant())
 			}
 		}
-		if keeping := w.place.LoopsKeepingFrom(math.MinInt32); !slices.Equal(keeping, seated) {
+		if keeping := w.Place.LoopsKeepingFrom(math.MinInt32); !slices.Equal(keeping, seated) {
 			return fmt.Errorf("worker %s keeps slots for the loops %v, but %v have seats there", w.ID, keeping, seated)
 		}
 	}
@@ -81,9 +85,9 @@ func checkSeats(s *State) error {
 
 // KeptSlots returns the number of slots that a loop keeps from lower priorities.
 func KeptSlots(s *State, loop string) (slots int) {
-	if x := s.steps.open[loop]; x != nil {
-		for _, k := range x.foothold.seats {
-			slots += k.slots
+	if x := s.steps.Open[loop]; x != nil {
+		for _, k := range x.Foothold.Seats {
+			slots += k.Slots
 		}
 	}
 	return slots
@@ -91,30 +95,30 @@ func KeptSlots(s *State, loop string) (slots int) {
 
 // HoldsAnchors reports whether a loop has a stretch for which it keeps slots however long it waits.
 func HoldsAnchors(s *State, loop string) bool {
-	x := s.steps.open[loop]
-	return x != nil && x.holdsAnchors(s.Level)
+	x := s.steps.Open[loop]
+	return x != nil && x.HoldsAnchors(s.Level)
 }
 
 // WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
-func WaitsForItsHolder(s *State, t *TaskRecord) bool {
-	x := s.steps.stretchOf(t)
-	isLaidOut := x != nil && x.foothold.seatOn(t.Worker).usable > 0 && t.Attempt <= maxStays
+func WaitsForItsHolder(s *State, t *record.Task) bool {
+	x := s.steps.StretchOf(t)
+	isLaidOut := x != nil && x.Foothold.SeatOn(t.Worker).Usable > 0 && t.Attempt <= namespaces.MaxStays
 	return s.DraftOf(t).Count > 0 || isLaidOut
 }
 
 // IsQueuePaused reports whether the queue of a submission is paused.
-func IsQueuePaused(s *State, c *Submit) bool {
-	q := s.placement.Queue(c.Options.queue())
+func IsQueuePaused(s *State, c *record.Submit) bool {
+	q := s.placement.Queue(c.Options.QueueName())
 	return q != nil && q.IsPaused()
 }
 
 // KeepInLog follows a command. If that has begun a loop with stretches, no round of the loop opens a sprint.
-func KeepInLog(s *State, command Command) {
-	c, opens := WithoutToken(command).(*OpenStep)
+func KeepInLog(s *State, command record.Command) {
+	c, opens := record.WithoutToken(command).(*record.OpenStep)
 	if !opens {
 		return
 	}
-	if x := s.steps.open[c.ID]; x != nil && x.stretch.isUsed() {
-		x.stretch.rest.skip(maxRounds)
+	if x := s.steps.Open[c.ID]; x != nil && x.Stretch.IsUsed() {
+		x.Stretch.Rest.Skip(record.MaxRounds)
 	}
 }

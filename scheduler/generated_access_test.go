@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 var accessSubject = subject{

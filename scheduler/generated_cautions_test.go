@@ -5,7 +5,7 @@ import (
 
 	"farm/internal/work/source"
 	"farm/internal/work/warning/caution"
-	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 const (
@@ -61,7 +61,7 @@ func (w *cautionWatch) follow(h *history, e *event) {
 	}
 }
 
-func (w *cautionWatch) followFailure(h *history, t *TaskRecord) {
+func (w *cautionWatch) followFailure(h *history, t *Task) {
 	f := w.failures[t.ID]
 	if f == nil || f.submitted != t.Submitted {
 		f = &watchedFailure{submitted: t.Submitted, namespace: t.Namespace}
@@ -73,7 +73,7 @@ func (w *cautionWatch) followFailure(h *history, t *TaskRecord) {
 	f.hadObject = isWatched && n != nil && n.Exists() && n.Changed < h.s.Clock
 }
 
-func (w *cautionWatch) followSuccess(h *history, e *event, t *TaskRecord) {
+func (w *cautionWatch) followSuccess(h *history, e *event, t *Task) {
 	if report, _ := e.command.(*Complete); report != nil && report.Task == t.ID && t.Namespace != "" {
 		w.followSending(h, report, t)
 	}
@@ -97,7 +97,7 @@ func (w *cautionWatch) followSuccess(h *history, e *event, t *TaskRecord) {
 	}
 }
 
-func (w *cautionWatch) followSending(h *history, report *Complete, sender *TaskRecord) {
+func (w *cautionWatch) followSending(h *history, report *Complete, sender *Task) {
 	for _, child := range report.Submits {
 		t := h.s.Task(child.ID)
 		isNew := t != nil && t.Parent == sender.ID && t.Submitted == sender.Finished
@@ -107,7 +107,7 @@ func (w *cautionWatch) followSending(h *history, report *Complete, sender *TaskR
 	}
 }
 
-func (f *watchedFailure) check(h *history, t *TaskRecord, mayBeOvertaken bool) {
+func (f *watchedFailure) check(h *history, t *Task, mayBeOvertaken bool) {
 	codes, _ := h.s.Cautions(t, h.s.Clock)
 	for _, code := range f.wanted {
 		if !slices.Contains(codes, code) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/base/wire"
-	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // recentCommands is the number of commands that a history remembers for sendDamaged.

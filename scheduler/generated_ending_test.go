@@ -9,7 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/problem"
 	"farm/replica/apiconv"
-	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 const (

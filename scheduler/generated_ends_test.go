@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/testutil/seeds"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // This file has the workers that leave on purpose or join while a loop has stretches.
@@ -19,7 +20,7 @@ func (h *history) changeWorkers() {
 			h.startWorker(w.ID)
 		}
 	}
-	drafted := h.pickTask(slices.DeleteFunc(h.running(), func(t *TaskRecord) bool { return h.s.DraftOf(t).Stretch == 0 }))
+	drafted := h.pickTask(slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.DraftOf(t).Stretch == 0 }))
 	if drafted != nil && h.uses("drain a holder", 3) {
 		h.send("", &DrainWorker{Worker: drafted.Worker, Drain: true})
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // This file has the bound of the slots that loops keep: they can delay other work, but never block it.
@@ -48,7 +49,7 @@ func (u *seatWatch) follow(h *history, e *event) {
 
 func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	keeps := KeptSlots(h.s, x.ID) > 0
-	isOwn := func(t *TaskRecord) bool { return StepOf(t) == x.ID }
+	isOwn := func(t *Task) bool { return StepOf(t) == x.ID }
 	hasNoTask := x.Cells+x.Messages == 0 // it sprints, or the next portion of its parts is due
 	goesOnWithoutTask := (hasNoTask || u.hadNoTask[x.ID]) && !sprintsOnSilentWorker(h, x.ID)
 	u.hadNoTask[x.ID] = hasNoTask

@@ -12,6 +12,7 @@ import (
 	"farm/internal/released"
 	"farm/replica/taskindex"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // releasedLevel is the feature level of the last release.
@@ -48,7 +49,7 @@ type history struct {
 
 	promises       []promise
 	orderAtUpgrade uint64
-	failedSubtasks []*TaskRecord   // see losesFailedSubtask
+	failedSubtasks []*Task         // see losesFailedSubtask
 	faults         []fault         // the first of each kind
 	answers        []Code          // to the commands of the current action
 	used           []string        // features in the next command
@@ -367,20 +368,20 @@ func (h *history) catchUp() {
 	}
 }
 
-func (h *history) live() []*TaskRecord     { return h.s.Live("", "", math.MaxInt) }
-func (h *history) finished() []*TaskRecord { return h.s.Finished("", "", math.MaxInt) }
+func (h *history) live() []*Task     { return h.s.Live("", "", math.MaxInt) }
+func (h *history) finished() []*Task { return h.s.Finished("", "", math.MaxInt) }
 
 // failed returns the failed and cancelled tasks.
-func (h *history) failed() []*TaskRecord {
-	return slices.DeleteFunc(h.finished(), func(t *TaskRecord) bool { return t.State == Succeeded })
+func (h *history) failed() []*Task {
+	return slices.DeleteFunc(h.finished(), func(t *Task) bool { return t.State == Succeeded })
 }
 
 // pickTask returns one of the tasks, or nil.
-func (h *history) pickTask(list []*TaskRecord) *TaskRecord {
+func (h *history) pickTask(list []*Task) *Task {
 	return h.s.Task(h.pick("task", idsOf(list)))
 }
 
-func idsOf(list []*TaskRecord) (ids []string) {
+func idsOf(list []*Task) (ids []string) {
 	for _, t := range list {
 		ids = append(ids, t.ID)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // openLevel has all in which the open level differs from the level of the last release. A release
@@ -53,14 +54,14 @@ var openLevel = levelChange{
 
 // losesFailedSubtask reports whether a failed subtask outside a job has expired, or counts for a small limit.
 func losesFailedSubtask(h *history, _ *event) bool {
-	hasExpired := slices.ContainsFunc(h.failedSubtasks, func(t *TaskRecord) bool {
+	hasExpired := slices.ContainsFunc(h.failedSubtasks, func(t *Task) bool {
 		keep := Retention
 		if t.Options != nil && t.Options.Keep != 0 {
 			keep = t.Options.Keep
 		}
 		return t.Finished+keep <= h.s.Clock
 	})
-	h.failedSubtasks = slices.DeleteFunc(h.finished(), func(t *TaskRecord) bool { return !isFailedSubtask(t) })
+	h.failedSubtasks = slices.DeleteFunc(h.finished(), func(t *Task) bool { return !isFailedSubtask(t) })
 	if !h.crowded || len(h.failedSubtasks) == 0 {
 		return hasExpired
 	}
@@ -68,7 +69,7 @@ func losesFailedSubtask(h *history, _ *event) bool {
 	return hasExpired || len(h.failedSubtasks) >= keptFailures || len(h.failed()) >= otherFailures
 }
 
-func isFailedSubtask(t *TaskRecord) bool { return t.State == Failed && t.Parent != "" && t.Job == "" }
+func isFailedSubtask(t *Task) bool { return t.State == Failed && t.Parent != "" && t.Job == "" }
 
 // removesBesideTimers reports whether an event asks for a removal, or carries one out, in a namespace
 // that has timers or messages from itself.
@@ -82,7 +83,7 @@ func removesBesideTimers(h *history, e *event) bool {
 			removed[effect.Namespace] = true
 		}
 	}
-	return slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
+	return slices.ContainsFunc(h.live(), func(t *Task) bool {
 		parent := h.s.Task(t.Parent)
 		mayBeOwn := t.Parent != "" && (parent == nil || parent.Namespace == t.Namespace)
 		return removed[t.Namespace] && (t.IsTimerOfNamespace() || mayBeOwn)
@@ -93,7 +94,7 @@ func removesBesideTimers(h *history, e *event) bool {
 func meetsRunningLoop(h *history, e *event) bool {
 	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool {
 		isMember := func(name string) bool { return slices.Contains(x.Group, name) }
-		isOtherWork := func(t *TaskRecord) bool { return StepOf(t) != x.ID && slices.ContainsFunc(t.Namespaces(), isMember) }
+		isOtherWork := func(t *Task) bool { return StepOf(t) != x.ID && slices.ContainsFunc(t.Namespaces(), isMember) }
 		if x.State != Running {
 			return false
 		}
@@ -116,7 +117,7 @@ func meetsRunningLoop(h *history, e *event) bool {
 // waitsBesideALoop reports whether other work waits for a worker while a loop keeps slots.
 func waitsBesideALoop(h *history, _ *event) bool {
 	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool {
-		waits := func(t *TaskRecord) bool {
+		waits := func(t *Task) bool {
 			isFirst := t.Namespace == "" || h.s.Head(t.Namespace) == t
 			return isFirst && t.State == Queued && StepOf(t) != x.ID && h.s.Waiting(t)
 		}

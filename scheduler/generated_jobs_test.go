@@ -13,6 +13,7 @@ import (
 	"farm/internal/work/names"
 	"farm/replica/apiconv"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 var jobSubject = subject{
@@ -188,7 +189,7 @@ func (h *history) submitAfterRemoval(id string) {
 
 // pickRemovedID returns the ID of a removed task that its job keeps, or "". No code can choose a derived ID.
 func (h *history) pickRemovedID() string {
-	isOther := func(t *TaskRecord) bool { return t.Handling() != Dismissed || strings.Contains(t.ID, "/") }
+	isOther := func(t *Task) bool { return t.Handling != Dismissed || strings.Contains(t.ID, "/") }
 	return h.pick("removed", idsOf(slices.DeleteFunc(h.finished(), isOther)))
 }
 
@@ -239,7 +240,7 @@ func (h *history) retryJob(j *Job, resume bool) (retried bool) {
 
 // speculate lets the attempts of a job become stragglers, beside an idle worker.
 func (h *history) speculate() bool {
-	inputs := slices.DeleteFunc(h.running(), func(t *TaskRecord) bool { return t.InputSpan().Count == 0 })
+	inputs := slices.DeleteFunc(h.running(), func(t *Task) bool { return t.InputSpan().Count == 0 })
 	t := h.pickTask(inputs)
 	if t == nil {
 		return false

@@ -1,8 +1,6 @@
 package scheduler_test
 
-import (
-	. "farm/scheduler"
-)
+import . "farm/scheduler/record"
 
 const (
 	lostTask    faultKind = "an accepted task vanishes without an end"

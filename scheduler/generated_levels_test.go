@@ -13,6 +13,7 @@ import (
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // Two farms play the same plan, one at the level of the last release and one at the open level. After

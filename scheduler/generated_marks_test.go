@@ -1,8 +1,6 @@
 package scheduler_test
 
-import (
-	. "farm/scheduler"
-)
+import . "farm/scheduler/record"
 
 // samplesLoop is the ID of the loop of emptySamples, and the name of its namespace.
 const samplesLoop = "samples"

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 const (
@@ -130,7 +131,7 @@ func (m *mail) followReport(h *history, c *Complete, effects []Effect) {
 }
 
 // isPlainMessage reports whether a task, which can be nil, is a new message and no named timer.
-func isPlainMessage(t, sender *TaskRecord) bool {
+func isPlainMessage(t, sender *Task) bool {
 	if t == nil || t.Parent != sender.ID || t.Submitted != sender.Finished {
 		return false
 	}
@@ -138,7 +139,7 @@ func isPlainMessage(t, sender *TaskRecord) bool {
 	return t.Namespace != "" && t.Job == "" && timer == ""
 }
 
-func (m *mail) add(t *TaskRecord, asked *Submit, sender *TaskRecord, report *Complete) {
+func (m *mail) add(t *Task, asked *Submit, sender *Task, report *Complete) {
 	if m.find(t.ID) >= 0 { // the report has repeated an ID
 		return
 	}
@@ -199,7 +200,7 @@ func (m *mail) unknownOfLoops(h *history, namespace string) (list []*message) {
 	return list
 }
 
-func (m *mail) followEnd(h *history, t *TaskRecord) {
+func (m *mail) followEnd(h *history, t *Task) {
 	if t.State == Succeeded {
 		m.followSuccess(h, t)
 	} else if i := m.find(t.ID); i >= 0 {
@@ -217,7 +218,7 @@ func (m *mail) followEnd(h *history, t *TaskRecord) {
 
 // followLoopFailure allows for the documented exception: after a failure, a loop takes its later messages
 // out of that line until the repair, and messages from outside the loop can then pass them.
-func (m *mail) followLoopFailure(failed *TaskRecord) {
+func (m *mail) followLoopFailure(failed *Task) {
 	loop, _, isOfLoop := strings.Cut(cmp.Or(failed.Origin(), failed.ID), "/r")
 	for _, k := range m.open {
 		if isOfLoop && k.to == failed.Namespace && strings.HasPrefix(k.origin, loop+"/r") {
@@ -226,7 +227,7 @@ func (m *mail) followLoopFailure(failed *TaskRecord) {
 	}
 }
 
-func (m *mail) followSuccess(h *history, t *TaskRecord) {
+func (m *mail) followSuccess(h *history, t *Task) {
 	for _, k := range m.ahead[t.ID] {
 		if k.inOrder {
 			h.fail(overtakenByClient, "%s has run in %s before the message %s of step %s", t.ID, k.to, k.id, k.step)
@@ -271,7 +272,7 @@ func areOfTwoLoops(a, b *message) bool {
 }
 
 // failsItsLoop reports whether a cancelled message waits for the repair of its loop, as after a cut.
-func failsItsLoop(h *history, t *TaskRecord) bool {
+func failsItsLoop(h *history, t *Task) bool {
 	x := h.s.StepInfo(StepOf(t), nil)
 	return x != nil && x.Rounds > 0 && x.Failures > 0
 }

@@ -3,6 +3,7 @@ package scheduler_test
 import (
 	"farm/internal/chunk"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // operationSubject has what happens to the nodes.

@@ -10,6 +10,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // option is something that a submission can ask for.

@@ -3,6 +3,7 @@ package scheduler_test
 import (
 	"farm/internal/work/resources"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 const (
@@ -93,7 +94,7 @@ func (b bookings) add(h *history, c *Submit) {
 	}
 }
 
-func bookedFor(t *TaskRecord) resources.Amounts {
+func bookedFor(t *Task) resources.Amounts {
 	if r := t.Requirements(); r != nil {
 		return r.Amounts
 	}
@@ -101,7 +102,7 @@ func bookedFor(t *TaskRecord) resources.Amounts {
 }
 
 // check compares a new attempt with what its task has asked for, and with the offer of its worker.
-func (b bookings) check(h *history, w *Worker, started *TaskRecord) {
+func (b bookings) check(h *history, w *Worker, started *Task) {
 	booked := bookedFor(started)
 	if asked := b[started.ID]; asked.submitted == started.Submitted && !booked.Covers(asked.amounts) {
 		h.fail(overbooked, "%s uses %+v, but has booked only %+v", started.ID, asked.amounts, booked)

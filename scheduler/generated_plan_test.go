@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // action is one thing that a user, an operator or a machine does. It can take several commands.

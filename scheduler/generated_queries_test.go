@@ -7,6 +7,7 @@ import (
 
 	"farm/internal/chunk"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // look is a user who asks every node about everything. No query may panic, and the answer of a
@@ -46,7 +47,7 @@ func (h *history) queryAll(s *State, token *Token) map[string]any {
 	for _, name := range allNamespaces {
 		due, failed := s.MessagesTo(name, 9)
 		note("namespace "+name, due, idsOf(failed), s.History(name), s.ChangedItems(name, 9), idsOf(s.Timers(name)),
-			pair(s.OpenRequests(name, func(*TaskRecord) bool { return true })), s.TaskWithPrefix(name, "t") != nil)
+			pair(s.OpenRequests(name, func(*Task) bool { return true })), s.TaskWithPrefix(name, "t") != nil)
 	}
 	for _, id := range slices.Concat(plainStepIDs, loopIDs) {
 		live, failed, expired := s.MessagesFrom(id+"-0", 9)
@@ -71,7 +72,7 @@ func (h *history) queryAll(s *State, token *Token) map[string]any {
 		}
 	}
 	for _, t := range append(tasks, s.Finished("", "", 10)...) {
-		note("task "+t.ID, s.WaitsFor(t), t.Places(), t.ReadCauses(), t.ReadEarlier(), t.StoredBytes(), t.Requester(), s.RunAt(t),
+		note("task "+t.ID, s.WaitsFor(t), t.QueuedIn(), t.ReadCauses(), t.ReadEarlier(), t.StoredBytes(), t.Requester(), s.RunAt(t),
 			pair(s.CheckpointsOf(t.ID)), t.DuplicateSubtasks(), t.State == Running && s.OtherCode(t) != "", s.Superseded(t), t.FailedBeside(),
 			token != nil && s.FeedsHandlerOf(token, t.ID), s.AwaitsConsent(t, s.Clock), s.LendingAllowed(h.actor, &Retry{ID: t.ID}))
 	}

@@ -13,12 +13,13 @@ import (
 	"farm/internal/work/taskopts"
 	"farm/replica/apiconv"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // attempt is the run of a task on a worker, which builds its report.
 type attempt struct {
 	*history
-	task   *TaskRecord
+	task   *Task
 	inputs int // that it has started
 	*Complete
 }
@@ -87,7 +88,7 @@ func (a *attempt) canWait() bool {
 func (a *attempt) canImport() bool { return a.canWait() && !slices.Contains(a.task.Namespaces(), "n2") }
 
 // canReport reports whether a worker is running the task, and does not only hold it for later.
-func (h *history) canReport(t *TaskRecord) bool {
+func (h *history) canReport(t *Task) bool {
 	if t.State != Running || h.s.Worker(t.Worker).Silent() {
 		return false
 	}
@@ -97,8 +98,8 @@ func (h *history) canReport(t *TaskRecord) bool {
 	return t.Predecessor() == nil
 }
 
-func (h *history) running() []*TaskRecord {
-	return slices.DeleteFunc(h.live(), func(t *TaskRecord) bool { return !h.canReport(t) })
+func (h *history) running() []*Task {
+	return slices.DeleteFunc(h.live(), func(t *Task) bool { return !h.canReport(t) })
 }
 
 func (h *history) reportAny() bool {
@@ -125,7 +126,7 @@ func (h *history) meanwhile() {
 }
 
 // report ends an attempt in any way.
-func (h *history) report(t *TaskRecord) (accepted bool) {
+func (h *history) report(t *Task) (accepted bool) {
 	h.using(h.dice.with(stableID(t.ID)), func() {
 		a := h.newAttempt(t)
 		a.run()
@@ -135,7 +136,7 @@ func (h *history) report(t *TaskRecord) (accepted bool) {
 }
 
 // newAttempt returns an attempt that succeeds, and does nothing else.
-func (h *history) newAttempt(t *TaskRecord) *attempt {
+func (h *history) newAttempt(t *Task) *attempt {
 	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Duration: second}
 	a := &attempt{history: h, task: t, inputs: 1, Complete: c}
 	if n := h.s.Namespace(t.Home()); n != nil {

@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // serviceSubject has deployments and schedules. The timers and replies of objects are among the deeds.
@@ -10,7 +11,7 @@ var serviceSubject = subject{
 	features: []string{"objects", "call", "deploy", "named timer", "request", "message", "schedule", "fire a schedule"},
 	actions: []action{
 		{"call", 8, (*history).call},
-		{"detach", 1, onTask((*history).awaited, func(_ *history, t *TaskRecord) Command { return &Detach{ID: t.ID} })},
+		{"detach", 1, onTask((*history).awaited, func(_ *history, t *Task) Command { return &Detach{ID: t.ID} })},
 		{"deploy", 3, (*history).deploy},
 		{"remove a deployment", 1, func(h *history) bool {
 			return h.request(&RemoveDeployment{Pattern: oneOf(h, "pattern", "o*", "o*", "o1"), Force: h.roll("force", 3) > 0})

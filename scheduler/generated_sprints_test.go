@@ -10,6 +10,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/seeds"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // This file has the leader and the workers of sprints. The calls of most loops do nothing there, and their

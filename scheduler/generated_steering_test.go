@@ -8,6 +8,7 @@ import (
 
 	"farm/internal/testutil/seeds"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // This file has what users and the leader do to a loop that runs, and what its readers see meanwhile.
@@ -177,7 +178,7 @@ func (w *steeringWatch) checkReaders(h *history) {
 const inAnyRound = -2
 
 // changeOfTask returns the change of a whole group to which a task belongs, or "".
-func changeOfTask(t *TaskRecord) string {
+func changeOfTask(t *Task) string {
 	if change, _, _ := strings.Cut(t.ID, "-"); strings.HasPrefix(change, changePrefix) && t.Parent == "" {
 		return change
 	}
@@ -185,7 +186,7 @@ func changeOfTask(t *TaskRecord) string {
 }
 
 // checkChange follows the success of a task.
-func (w *steeringWatch) checkChange(h *history, t *TaskRecord, x *StepInfo) {
+func (w *steeringWatch) checkChange(h *history, t *Task, x *StepInfo) {
 	position, change := slices.Index(modelGroup, t.Namespace), changeOfTask(t)
 	if position < 0 || change == "" {
 		return

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 var stepSubject = subject{

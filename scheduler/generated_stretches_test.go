@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/testutil/seeds"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 var stretchSubject = subject{
@@ -43,7 +44,7 @@ func (h *history) runRounds() (reported bool) {
 	}
 	for i := range 2 + h.roll("reports", 14) {
 		h.using(h.nth(i), func() { h.leadSprints() })
-		running := slices.DeleteFunc(h.running(), func(t *TaskRecord) bool { return h.s.DraftOf(t).Cell == nil })
+		running := slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.DraftOf(t).Cell == nil })
 		if len(running) == 0 {
 			break
 		}
@@ -217,7 +218,7 @@ func (w *stretchWatch) find(number uint64) *watchedStretch {
 	return nil
 }
 
-func (w *stretchWatch) followAssignment(h *history, t *TaskRecord) {
+func (w *stretchWatch) followAssignment(h *history, t *Task) {
 	d := h.drafts[attemptOf(t)]
 	_, _, group := h.s.RoundOf(t)
 	for _, k := range w.open {
@@ -257,7 +258,7 @@ func versionOf(h *history, name string) uint64 {
 	return 0
 }
 
-func (w *stretchWatch) followEnd(h *history, t *TaskRecord, c Command) {
+func (w *stretchWatch) followEnd(h *history, t *Task, c Command) {
 	d := h.drafts[attemptOf(t)]
 	report, isReport := c.(*Complete)
 	if t.State != Succeeded || !h.isOfWatchedStretch(d) || !isReport || report.Task != t.ID {

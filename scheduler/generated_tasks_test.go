@@ -3,7 +3,7 @@ package scheduler_test
 import (
 	"slices"
 
-	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // taskSubject has single tasks, and the changes of namespaces that need no worker.
@@ -16,12 +16,12 @@ var taskSubject = subject{
 		{"remove a namespace", 1, (*history).dropNamespace},
 		{"restore a namespace", 1, func(h *history) bool { return h.change(Restore, RestoreBody(uint64(1+h.roll("version", 4)))) }},
 		{"fork", 1, func(h *history) bool { return h.change(Fork, ForkBody(oneOf(h, "original", allNamespaces...))) }},
-		{"cancel", 3, onTask((*history).live, func(_ *history, t *TaskRecord) Command { return &Cancel{ID: t.ID} })},
+		{"cancel", 3, onTask((*history).live, func(_ *history, t *Task) Command { return &Cancel{ID: t.ID} })},
 		{"end a wait", 1, onTask((*history).setBack, retryOf)},
 		{"retry", 4, onTask((*history).failed, retryOf)},
-		{"hear", 1, onTask((*history).failed, func(_ *history, t *TaskRecord) Command { return &Hear{ID: t.ID, Order: t.Order} })},
-		{"remove", 2, onTask((*history).failed, func(_ *history, t *TaskRecord) Command { return &RemoveTask{ID: t.ID} })},
-		{"purge", 1, onTask((*history).finished, func(_ *history, t *TaskRecord) Command { return &PurgeTask{ID: t.ID} })},
+		{"hear", 1, onTask((*history).failed, func(_ *history, t *Task) Command { return &Hear{ID: t.ID, Order: t.Order} })},
+		{"remove", 2, onTask((*history).failed, func(_ *history, t *Task) Command { return &RemoveTask{ID: t.ID} })},
+		{"purge", 1, onTask((*history).finished, func(_ *history, t *Task) Command { return &PurgeTask{ID: t.ID} })},
 		{"keep a receipt", 1, func(h *history) bool { return h.request(&KeepReceipt{Key: oneOf(h, "key", "a", "b"), Note: "done"}) }},
 	},
 }
@@ -39,7 +39,7 @@ var transactionSubject = subject{
 }
 
 // onTask returns an action that requests a command for one task of a list.
-func onTask(list func(*history) []*TaskRecord, command func(*history, *TaskRecord) Command) func(*history) bool {
+func onTask(list func(*history) []*Task, command func(*history, *Task) Command) func(*history) bool {
 	return func(h *history) bool {
 		t := h.pickTask(list(h))
 		return t != nil && h.request(command(h, t))
@@ -47,16 +47,16 @@ func onTask(list func(*history) []*TaskRecord, command func(*history, *TaskRecor
 }
 
 // awaited returns the tasks for which a client may wait.
-func (h *history) awaited() []*TaskRecord {
-	return slices.DeleteFunc(h.live(), func(t *TaskRecord) bool { return t.Parent != "" || t.Job != "" || t.Deployment() == nil })
+func (h *history) awaited() []*Task {
+	return slices.DeleteFunc(h.live(), func(t *Task) bool { return t.Parent != "" || t.Job != "" || t.Deployment() == nil })
 }
 
 // setBack returns the tasks that wait for a further attempt.
-func (h *history) setBack() []*TaskRecord {
-	return slices.DeleteFunc(h.live(), func(t *TaskRecord) bool { return t.State != Queued || t.Attempt == 0 })
+func (h *history) setBack() []*Task {
+	return slices.DeleteFunc(h.live(), func(t *Task) bool { return t.State != Queued || t.Attempt == 0 })
 }
 
-func retryOf(h *history, t *TaskRecord) Command {
+func retryOf(h *history, t *Task) Command {
 	return &Retry{ID: t.ID, Request: h.freshID(), Selected: h.uses("retry by a filter", 3)}
 }
 

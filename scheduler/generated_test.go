@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
-	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // The files generated_*_test.go play histories in which all features of the scheduler meet. There

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // faultMark begins the line of a trace at which a fault has shown.

@@ -9,6 +9,7 @@ import (
 	"farm/internal/testutil/seeds"
 	"farm/internal/work/resources"
 	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // This file has the bound of turns: several parties flood a small farm, and none waits for the whole
@@ -68,7 +69,7 @@ type turnWatch struct {
 	passed  map[string]int    // by party, the tasks of others that have ended since its own last one
 }
 
-func partyOf(t *TaskRecord) string { return t.ID[:strings.IndexAny(t.ID, "./")] }
+func partyOf(t *Task) string { return t.ID[:strings.IndexAny(t.ID, "./")] }
 
 func (w *turnWatch) follow(h *history, e *event) {
 	for _, x := range e.effects {

@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/source"
-	. "farm/scheduler"
+	. "farm/scheduler/record"
 )
 
 // view has the values of facts. A missing fact has the value "".
@@ -85,7 +85,7 @@ func (h *history) view() view {
 }
 
 // durationOf returns the time for which the worker of a task must still live.
-func durationOf(t *TaskRecord) int64 {
+func durationOf(t *Task) int64 {
 	if r := t.Requirements(); r != nil {
 		return r.Duration
 	}
@@ -93,7 +93,7 @@ func durationOf(t *TaskRecord) int64 {
 }
 
 // backoffOf returns the longest wait before a retry of a task.
-func backoffOf(t *TaskRecord) int64 {
+func backoffOf(t *Task) int64 {
 	if t.Options == nil {
 		return 0
 	}

@@ -6,7 +6,8 @@ import (
 
 	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
-	. "farm/scheduler"
+	. "farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // workerSubject has what happens to workers. The worker h serves a handler, and the others run all
@@ -57,7 +58,7 @@ func (h *history) ableWorker(name string, servesHandler bool) *WorkerUp {
 	} else {
 		c.Has = append(c.Has, "arch:amd64", "kind:command", "kind:program")
 	}
-	for level := uint64(AccountedFiles); level <= NewestLevel; level++ {
+	for level := uint64(since.AccountedFiles); level <= NewestLevel; level++ {
 		c.Has = append(c.Has, kinds.LevelCapability(level))
 	}
 	slices.Sort(c.Has)
@@ -105,7 +106,7 @@ func (h *history) startWorker(name string) bool {
 	return h.send("", c)
 }
 
-func attemptOf(t *TaskRecord) AttemptRef { return AttemptRef{Task: t.ID, Number: t.Attempt} }
+func attemptOf(t *Task) AttemptRef { return AttemptRef{Task: t.ID, Number: t.Attempt} }
 
 // someAttempts returns about half of a worker's attempts.
 func (h *history) someAttempts(w *Worker) (list []AttemptRef) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"farm/internal/chunk"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // plainRecords implements Records with a map.
@@ -39,7 +41,7 @@ func (r plainRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
 	}
 }
 
-func mustLoad(r Records) *State {
+func mustLoad(r record.Records) *State {
 	s, err := Load(r)
 	if err != nil {
 		panic(err)
@@ -54,23 +56,23 @@ func (s *State) settled() plainRecords {
 }
 
 // describe returns an effect as text.
-func (e Effect) describe() string {
+func describe(e record.Effect) string {
 	names := [...]string{"", "assigned", "ended", "stop", "voided", "settled", "forgotten", "job ended", "dismissed", "resumed", "stopped", "sprint began", "sprint dropped"}
 	var b strings.Builder
 	b.WriteString(names[e.Kind])
 	if t := e.Task; t != nil {
 		fmt.Fprintf(&b, " %s", t.ID)
-		if e.Kind == TaskEnded {
+		if e.Kind == record.TaskEnded {
 			fmt.Fprintf(&b, " %s", t.State)
 		}
 	}
 	if e.Attempt > 0 {
 		fmt.Fprintf(&b, " attempt %d", e.Attempt)
 	}
-	if e.Worker != "" && e.Kind != NamespaceRemoved {
+	if e.Worker != "" && e.Kind != record.NamespaceRemoved {
 		fmt.Fprintf(&b, " on %s/%d", e.Worker, e.Incarnation)
 	}
-	if e.Kind == Assigned && e.Task.Home() != "" {
+	if e.Kind == record.Assigned && e.Task.Home() != "" {
 		fmt.Fprintf(&b, " epoch %d", e.Task.Epoch)
 	}
 	if e.Namespace != "" {
@@ -88,7 +90,7 @@ func (e Effect) describe() string {
 // take returns the new effects as text.
 func (s *State) take() (out []string) {
 	for _, e := range s.Effects() {
-		out = append(out, e.describe())
+		out = append(out, describe(e))
 	}
 	return out
 }
@@ -101,13 +103,13 @@ type traffic struct {
 	jobs int
 	now  int64
 
-	oldCancels map[string]bool // jobs that it has cancelled below spanlessFailures
+	oldCancels map[string]bool // jobs that it has cancelled below SpanlessFailures
 
 	nodes   bool // includes full disks and starts of nodes
 	starves bool // commands often find the portions of their entry used up
 
-	reads  map[AttemptRef][]Stamp // of running transactions; nil without transactions, see share
-	series bool                   // see shareInSeries
+	reads  map[record.AttemptRef][]record.Stamp // of running transactions; nil without transactions, see share
+	series bool                                 // see shareInSeries
 }
 
 func newTraffic(seed uint64, s *State) *traffic {
@@ -118,11 +120,11 @@ func (g *traffic) one(in int) bool { return g.rnd.IntN(in) == 0 }
 
 func (g *traffic) advance() int64 {
 	if g.one(200) {
-		g.now += 2 * Retention / 3
+		g.now += 2 * record.Retention / 3
 	}
-	g.now += int64(g.rnd.IntN(int(second)))
+	g.now += int64(g.rnd.IntN(int(record.Second)))
 	if g.one(10) {
-		return g.now - second // from a leader whose clock is behind
+		return g.now - record.Second // from a leader whose clock is behind
 	}
 	return g.now
 }
@@ -150,7 +152,7 @@ func fromPool(h chunk.Hash) []byte {
 }
 
 // valueOf returns the value of an item, whose chunks must be in the pool.
-func valueOf(it Item) string {
+func valueOf(it record.Item) string {
 	if it.Manifest == nil {
 		return string(it.Value)
 	}
@@ -171,20 +173,20 @@ func (g *traffic) manifest() *chunk.Manifest {
 	return m
 }
 
-func (g *traffic) upload() Command {
+func (g *traffic) upload() record.Command {
 	p := partPool[g.rnd.IntN(len(partPool))]
-	return &Upload{Owner: []string{"", "w0", "w1"}[g.rnd.IntN(3)], Hash: p.Hash, Bytes: p.Bytes}
+	return &record.Upload{Owner: []string{"", "w0", "w1"}[g.rnd.IntN(3)], Hash: p.Hash, Bytes: p.Bytes}
 }
 
-func (g *traffic) command() Command {
+func (g *traffic) command() record.Command {
 	if g.reads != nil {
 		return g.sharingCommand()
 	}
 	return g.plainCommand()
 }
 
-func (g *traffic) plainCommand() Command {
-	if len(g.s.workers.list) == 0 && !g.one(4) {
+func (g *traffic) plainCommand() record.Command {
+	if len(g.s.workers.List) == 0 && !g.one(4) {
 		return g.workerUp()
 	}
 	switch k := g.rnd.IntN(54); {
@@ -193,7 +195,7 @@ func (g *traffic) plainCommand() Command {
 	case k < 28:
 		return g.complete()
 	case k < 30:
-		return &Cancel{ID: g.task()}
+		return &record.Cancel{ID: g.task()}
 	case k < 32:
 		return g.giveBack()
 	case k < 34:
@@ -202,10 +204,10 @@ func (g *traffic) plainCommand() Command {
 		return g.lost()
 	case k < 36 && g.one(3):
 		return g.slots()
-	case k < 36 && g.s.Level >= ReturningWorkers && g.one(2):
-		return &OrderWorker{Worker: g.worker(), Order: WorkerOrder(g.rnd.IntN(5))}
+	case k < 36 && g.s.Level >= since.ReturningWorkers && g.one(2):
+		return &record.OrderWorker{Worker: g.worker(), Order: record.WorkerOrder(g.rnd.IntN(5))}
 	case k < 36:
-		return &DrainWorker{Worker: g.worker(), Drain: g.one(3)}
+		return &record.DrainWorker{Worker: g.worker(), Drain: g.one(3)}
 	case k < 39:
 		return g.job()
 	case k < 41:
@@ -221,29 +223,29 @@ func (g *traffic) plainCommand() Command {
 		return g.setQueue()
 	}
 	if g.one(4) {
-		return &FoundCluster{Cluster: fmt.Sprint("c", g.ids)}
+		return &record.FoundCluster{Cluster: fmt.Sprint("c", g.ids)}
 	}
 	if g.one(4) {
-		return &RaiseLevel{Level: 1 + g.rnd.Uint64N(NewestLevel)}
+		return &record.RaiseLevel{Level: 1 + g.rnd.Uint64N(record.NewestLevel)}
 	}
-	if g.s.Level >= Calendar && g.one(2) {
-		return &SetShift{Shift: g.rnd.Int64N(6*second) - 3*second}
+	if g.s.Level >= since.Calendar && g.one(2) {
+		return &record.SetShift{Shift: g.rnd.Int64N(6*record.Second) - 3*record.Second}
 	}
-	if g.nodes && g.s.Level >= CountedMemory && g.one(2) {
-		return &SetMemory{Bytes: g.rnd.Uint64N(8) * 2000, Node: "n1"}
+	if g.nodes && g.s.Level >= since.CountedMemory && g.one(2) {
+		return &record.SetMemory{Bytes: g.rnd.Uint64N(8) * 2000, Node: "n1"}
 	}
-	if g.nodes && g.s.Level > FirstLevel && g.one(2) {
-		return &SetFull{Reason: []string{"", "", "n1"}[g.rnd.IntN(3)]}
+	if g.nodes && g.s.Level > record.FirstLevel && g.one(2) {
+		return &record.SetFull{Reason: []string{"", "", "n1"}[g.rnd.IntN(3)]}
 	}
-	if g.nodes && g.s.Level > FirstLevel && g.one(2) {
+	if g.nodes && g.s.Level > record.FirstLevel && g.one(2) {
 		n := g.rnd.Uint64N(3)
-		return &NodeStarted{Node: "n1", Instance: "i", Last: Start{n, "a"}, New: Start{n + 1, "a"}}
+		return &record.NodeStarted{Node: "n1", Instance: "i", Last: record.Start{Number: n, Mark: "a"}, New: record.Start{Number: n + 1, Mark: "a"}}
 	}
-	return &Tick{}
+	return &record.Tick{}
 }
 
-func (g *traffic) submit() Command {
-	c := &Submit{ID: fmt.Sprint("t", g.ids+1), Kind: Run, Retries: g.rnd.Uint32N(3), Priority: int32(g.rnd.IntN(3)), Body: g.body("body")}
+func (g *traffic) submit() record.Command {
+	c := &record.Submit{ID: fmt.Sprint("t", g.ids+1), Kind: record.Run, Retries: g.rnd.Uint32N(3), Priority: int32(g.rnd.IntN(3)), Body: g.body("body")}
 	if g.one(10) {
 		c.ID = g.task()
 	} else {
@@ -253,7 +255,7 @@ func (g *traffic) submit() Command {
 		c.Namespace = fmt.Sprint("n", g.rnd.IntN(3))
 	}
 	if g.one(6) {
-		c.Delay = int64(g.rnd.IntN(int(3 * second)))
+		c.Delay = int64(g.rnd.IntN(int(3 * record.Second)))
 	}
 	if g.one(4) {
 		c.Job = fmt.Sprint("j", g.jobs)
@@ -262,38 +264,38 @@ func (g *traffic) submit() Command {
 		}
 	}
 	if g.one(3) {
-		c.Options = &TaskOptions{Timing: g.timing(), Needs: g.selection("handler:h", "label:a=1", "label:b=1")}
+		c.Options = &record.TaskOptions{Timing: g.timing(), Needs: g.selection("handler:h", "label:a=1", "label:b=1")}
 	}
 	if g.one(2) {
 		g.addQueueOptions(c)
 	}
 	if c.Namespace != "" && g.one(4) {
-		c.Kind, c.Options = Patch, nil
+		c.Kind, c.Options = record.Patch, nil
 		if g.one(4) {
-			c.Options = &TaskOptions{Unique: g.unique()}
+			c.Options = &record.TaskOptions{Unique: g.unique()}
 		}
 		x := g.change()
 		if g.one(3) {
-			x.Require = []Item{{Key: "a", Value: [][]byte{nil, {}, {1}}[g.rnd.IntN(3)]}}
+			x.Require = []record.Item{{Key: "a", Value: [][]byte{nil, {}, {1}}[g.rnd.IntN(3)]}}
 		}
 		c.Body = x.Encode()
 		if x.HasChunks() {
-			c.Kind = PatchChunks
+			c.Kind = record.PatchChunks
 		}
 		switch g.rnd.IntN(12) {
 		case 0, 1:
-			c.Kind, c.Body = Drop, nil
+			c.Kind, c.Body = record.Drop, nil
 		case 2, 3, 4:
-			c.Kind, c.Body = Restore, RestoreBody(g.version(c.Namespace))
+			c.Kind, c.Body = record.Restore, record.RestoreBody(g.version(c.Namespace))
 		case 5, 6:
-			c.Kind, c.Body = Fork, ForkBody(fmt.Sprint("n", g.rnd.IntN(3)))
+			c.Kind, c.Body = record.Fork, record.ForkBody(fmt.Sprint("n", g.rnd.IntN(3)))
 		}
 	}
-	if j := g.s.jobs.open[c.Job]; j != nil && j.Ordered && c.Kind == Run && !g.one(5) {
+	if j := g.s.jobs.Open[c.Job]; j != nil && j.Ordered && c.Kind == record.Run && !g.one(5) {
 		if c.Options == nil {
-			c.Options = &TaskOptions{}
+			c.Options = &record.TaskOptions{}
 		}
-		c.Options.Span = Span{j.Inputs, c.Inputs}
+		c.Options.Span = record.Span{First: j.Inputs, Count: c.Inputs}
 	}
 	return c
 }
@@ -310,66 +312,66 @@ func (g *traffic) selection(all ...string) (some []string) {
 
 // version returns a random version of a namespace. The namespace may not have it any more.
 func (g *traffic) version(ns string) uint64 {
-	n := g.s.namespaces.get(ns)
+	n := g.s.namespaces.Get(ns)
 	if n == nil {
 		return uint64(g.rnd.IntN(2))
 	}
-	return uint64(max(0, int(n.Version)+1-g.rnd.IntN(HistoryVersions+3)))
+	return uint64(max(0, int(n.Version)+1-g.rnd.IntN(record.HistoryVersions+3)))
 }
 
-func (g *traffic) change() (c Delta) {
+func (g *traffic) change() (c record.Delta) {
 	for _, k := range []string{"a", "b", "c"} {
 		switch n := g.rnd.IntN(9); {
 		case n < 2:
-			c.Put = append(c.Put, Item{Key: k, Value: []byte{byte(g.rnd.IntN(3))}})
+			c.Put = append(c.Put, record.Item{Key: k, Value: []byte{byte(g.rnd.IntN(3))}})
 		case n < 4:
 			c.Delete = append(c.Delete, k)
 		case n < 5:
-			c.Put = append(c.Put, Item{Key: k, Manifest: g.manifest()})
+			c.Put = append(c.Put, record.Item{Key: k, Manifest: g.manifest()})
 		case n < 6: // like a task that puts an item
 			c.Delete = append(c.Delete, k)
-			c.Put = append(c.Put, Item{Key: k})
+			c.Put = append(c.Put, record.Item{Key: k})
 		}
 	}
 	return c
 }
 
-func (g *traffic) complete() Command {
+func (g *traffic) complete() record.Command {
 	w := g.s.Worker(g.worker())
-	if w == nil || len(w.tasks) == 0 {
-		return &Tick{}
+	if w == nil || len(w.Tasks) == 0 {
+		return &record.Tick{}
 	}
-	tasks := w.assigned()
+	tasks := w.AssignedTasks()
 	t := tasks[g.rnd.IntN(len(tasks))]
-	if n := g.s.namespaces.get(t.Home()); n != nil && !g.one(10) {
-		t = n.tasks[0]
+	if n := g.s.namespaces.Get(t.Home()); n != nil && !g.one(10) {
+		t = n.Tasks[0]
 	}
 	if t.InAdvance() && !g.one(10) {
-		t = t.series()[0]
+		t = t.Series()[0]
 	}
-	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Outcome: []byte("out"),
-		Duration: int64(g.rnd.IntN(int(second / 10)))}
+	c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: record.Success, Outcome: []byte("out"),
+		Duration: int64(g.rnd.IntN(int(record.Second / 10)))}
 	if g.one(2) {
 		c.Duration /= 100
 	}
-	if n := g.s.namespaces.get(t.Home()); n != nil {
+	if n := g.s.namespaces.Get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion, c.Delta = n.Epoch, n.Version, g.change()
 	}
 	switch g.rnd.IntN(12) {
 	case 0, 1:
-		c.Status, c.Cause = Failure, "failed"+strings.Repeat(".", int(t.Order%2)*MaxCauseBytes)
+		c.Status, c.Cause = record.Failure, "failed"+strings.Repeat(".", int(t.Order%2)*record.MaxCauseBytes)
 	case 2:
-		c.Status, c.Cause = Permanent, "wrong"
+		c.Status, c.Cause = record.Permanent, "wrong"
 	case 3:
-		c.Status = Stopped
+		c.Status = record.Stopped
 	case 4:
 		g.spoil(c)
 	case 5:
-		c.Status, c.Wait = Snoozed, int64(g.rnd.IntN(int(2*second)))
-		c.Delta = Delta{}
+		c.Status, c.Wait = record.Snoozed, int64(g.rnd.IntN(int(2*record.Second)))
+		c.Delta = record.Delta{}
 	case 6:
-		if g.s.Level >= SickWorkers {
-			c.Status, c.Cause = []Status{Unfit, Unfit, Disturbed}[g.rnd.IntN(3)], "sick"
+		if g.s.Level >= since.SickWorkers {
+			c.Status, c.Cause = []record.Status{record.Unfit, record.Unfit, record.Disturbed}[g.rnd.IntN(3)], "sick"
 		}
 	}
 	for range g.rnd.IntN(8) - 4 {
@@ -379,10 +381,10 @@ func (g *traffic) complete() Command {
 		}
 		c.Submits = append(c.Submits, child)
 	}
-	if j := g.s.jobs.open[t.Job]; j != nil && j.counted() && g.one(2) {
+	if j := g.s.jobs.Open[t.Job]; j != nil && j.Counted() && g.one(2) {
 		c.InputsDone = 1
 	}
-	if g.s.Level >= LargeResults && g.one(4) || g.one(60) {
+	if g.s.Level >= since.LargeResults && g.one(4) || g.one(60) {
 		c.LargeResult = g.manifest()
 	}
 	return c
@@ -390,9 +392,9 @@ func (g *traffic) complete() Command {
 
 // child returns a task that another task submits: its n-th one, one that others submit too, or
 // sometimes an invalid one.
-func (g *traffic) child(t *TaskRecord, n int) *Submit {
-	c := &Submit{ID: fmt.Sprintf("%s/%d", t.ID, n), Kind: Run, Retries: g.rnd.Uint32N(2), Body: g.body("body")}
-	if root, rest, _ := strings.Cut(c.ID, "/"); len(rest) > MaxDerived {
+func (g *traffic) child(t *record.Task, n int) *record.Submit {
+	c := &record.Submit{ID: fmt.Sprintf("%s/%d", t.ID, n), Kind: record.Run, Retries: g.rnd.Uint32N(2), Body: g.body("body")}
+	if root, rest, _ := strings.Cut(c.ID, "/"); len(rest) > record.MaxDerived {
 		c.ID = fmt.Sprintf("%s/h%d", root, g.rnd.Uint64())
 	}
 	if g.one(3) {
@@ -402,20 +404,20 @@ func (g *traffic) child(t *TaskRecord, n int) *Submit {
 		c.Namespace = fmt.Sprint("n", g.rnd.IntN(3))
 	}
 	if g.one(4) {
-		c.Options = &TaskOptions{Needs: g.selection("handler:h", "label:a=1", "label:b=1")}
+		c.Options = &record.TaskOptions{Needs: g.selection("handler:h", "label:a=1", "label:b=1")}
 	}
 	if g.one(4) {
 		g.addQueueOptions(c)
 	}
 	switch g.rnd.IntN(30) {
 	case 0, 1, 2:
-		c.Delay = int64(g.rnd.IntN(int(3 * second)))
+		c.Delay = int64(g.rnd.IntN(int(3 * record.Second)))
 	case 3, 4, 5, 6:
 		c.Job = t.Job
 	case 7:
 		c.Job = fmt.Sprint("j", g.jobs)
 	case 8:
-		c.Kind = Drop
+		c.Kind = record.Drop
 	case 9:
 		c.ID = t.ID + "/"
 	}
@@ -424,9 +426,9 @@ func (g *traffic) child(t *TaskRecord, n int) *Submit {
 
 // addDependencies gives a submission random times and dependencies: on its parent, on earlier
 // submissions of the report, and sometimes on an unknown task.
-func (g *traffic) addDependencies(c *Submit, parent *TaskRecord, before []*Submit) {
+func (g *traffic) addDependencies(c *record.Submit, parent *record.Task, before []*record.Submit) {
 	if c.Options == nil {
-		c.Options = &TaskOptions{}
+		c.Options = &record.TaskOptions{}
 	}
 	o := &c.Options.Timing
 	*o = g.timing()
@@ -451,7 +453,7 @@ func (g *traffic) addDependencies(c *Submit, parent *TaskRecord, before []*Submi
 	}
 }
 
-func (g *traffic) spoil(c *Complete) {
+func (g *traffic) spoil(c *record.Complete) {
 	switch g.rnd.IntN(5) {
 	case 0:
 		c.Attempt--
@@ -466,31 +468,31 @@ func (g *traffic) spoil(c *Complete) {
 	}
 }
 
-func (g *traffic) giveBack() Command {
-	c := &Return{Worker: g.worker(), Incarnation: uint64(g.rnd.IntN(3))}
+func (g *traffic) giveBack() record.Command {
+	c := &record.Return{Worker: g.worker(), Incarnation: uint64(g.rnd.IntN(3))}
 	if w := g.s.Worker(c.Worker); w != nil {
 		c.Incarnation = w.Incarnation
-		for _, t := range w.assigned() {
+		for _, t := range w.AssignedTasks() {
 			if g.one(2) {
-				c.Attempts = append(c.Attempts, AttemptRef{t.ID, t.Attempt})
+				c.Attempts = append(c.Attempts, record.AttemptRef{Task: t.ID, Number: t.Attempt})
 			}
 		}
 	}
 	return c
 }
 
-func (g *traffic) workerUp() Command {
+func (g *traffic) workerUp() record.Command {
 	id, inc := g.worker(), uint64(1)
 	if w := g.s.Worker(id); w != nil {
 		inc = w.Incarnation + uint64(g.rnd.IntN(3)) - 1
 	}
-	return &WorkerUp{Worker: id, Incarnation: inc, Slots: 1 + g.rnd.Uint32N(3), Has: g.has(), Held: g.held(id)}
+	return &record.WorkerUp{Worker: id, Incarnation: inc, Slots: 1 + g.rnd.Uint32N(3), Has: g.has(), Held: g.held(id)}
 }
 
 // held returns the last attempts of the live tasks that a worker has had.
-func (g *traffic) held(worker string) (list []AttemptRef) {
-	for _, t := range g.s.live.where(func(t *TaskRecord) bool { return g.s.Level >= ReturningWorkers && t.Worker == worker }) {
-		list = append(list, AttemptRef{t.ID, t.Attempt})
+func (g *traffic) held(worker string) (list []record.AttemptRef) {
+	for _, t := range g.s.live.Where(func(t *record.Task) bool { return g.s.Level >= since.ReturningWorkers && t.Worker == worker }) {
+		list = append(list, record.AttemptRef{Task: t.ID, Number: t.Attempt})
 	}
 	return list
 }
@@ -502,25 +504,25 @@ func (g *traffic) has() []string {
 	return g.selection("label:a=1", "label:b=1")
 }
 
-func (g *traffic) slots() Command {
-	c := &WorkerSlots{Worker: g.worker(), Incarnation: uint64(g.rnd.IntN(3)), Slots: g.rnd.Uint32N(4)}
+func (g *traffic) slots() record.Command {
+	c := &record.WorkerSlots{Worker: g.worker(), Incarnation: uint64(g.rnd.IntN(3)), Slots: g.rnd.Uint32N(4)}
 	if w := g.s.Worker(c.Worker); w != nil && !g.one(5) {
 		c.Incarnation = w.Incarnation
 	}
 	return c
 }
 
-func (g *traffic) lost() Command {
-	c := &WorkerLost{Worker: g.worker(), Incarnation: 1, Guess: g.one(2), Cause: "gone"}
+func (g *traffic) lost() record.Command {
+	c := &record.WorkerLost{Worker: g.worker(), Incarnation: 1, Guess: g.one(2), Cause: "gone"}
 	if w := g.s.Worker(c.Worker); w != nil {
 		c.Incarnation = w.Incarnation
-		for _, t := range w.assigned() {
+		for _, t := range w.AssignedTasks() {
 			if !c.Guess && g.one(2) {
-				c.Began = append(c.Began, AttemptRef{t.ID, t.Attempt - g.rnd.Uint32N(2)})
+				c.Began = append(c.Began, record.AttemptRef{Task: t.ID, Number: t.Attempt - g.rnd.Uint32N(2)})
 			}
 		}
 	}
-	if g.s.Level >= Patience && !g.one(3) {
+	if g.s.Level >= since.Patience && !g.one(3) {
 		return g.silence(c)
 	}
 	return c
@@ -528,9 +530,9 @@ func (g *traffic) lost() Command {
 
 // replace returns the next command in the retry of a job, or sometimes a repeated or invalid
 // one.
-func (g *traffic) replace() Command {
+func (g *traffic) replace() record.Command {
 	id := fmt.Sprint("j", max(0, g.jobs-g.rnd.IntN(4)))
-	c := &Replace{Job: id, Round: g.rnd.Uint64N(2), Task: g.task(), Last: g.one(2)}
+	c := &record.Replace{Job: id, Round: g.rnd.Uint64N(2), Task: g.task(), Last: g.one(2)}
 	j := g.s.Job(id)
 	if j == nil {
 		return c
@@ -547,35 +549,35 @@ func (g *traffic) replace() Command {
 		return c
 	}
 	for i := range g.rnd.IntN(3) {
-		if t.State != Succeeded && (t.FoldOf == "" || i == 0) {
-			c.Items = append(c.Items, Replacement{ID: fmt.Sprintf("%s/%d/r%d", t.ID, i, c.Round), Body: g.body("again")})
+		if t.State != record.Succeeded && (t.FoldOf == "" || i == 0) {
+			c.Items = append(c.Items, record.Replacement{ID: fmt.Sprintf("%s/%d/r%d", t.ID, i, c.Round), Body: g.body("again")})
 		}
 	}
 	return c
 }
 
-func (g *traffic) job() Command {
+func (g *traffic) job() record.Command {
 	id := fmt.Sprint("j", g.jobs)
-	j := g.s.jobs.open[id]
+	j := g.s.jobs.Open[id]
 	switch {
-	case j == nil && g.s.Job(id) != nil && g.s.Level >= RemovedJobs && g.one(2):
-		return &RemoveJob{ID: id}
+	case j == nil && g.s.Job(id) != nil && g.s.Level >= since.RemovedJobs && g.one(2):
+		return &record.RemoveJob{ID: id}
 	case j == nil:
 		g.jobs++
-		c := &OpenJob{ID: fmt.Sprint("j", g.jobs)}
+		c := &record.OpenJob{ID: fmt.Sprint("j", g.jobs)}
 		if g.one(2) {
-			c.Fold, c.Ordered = "n0", g.s.Level >= OrderedFolds && !g.one(3)
+			c.Fold, c.Ordered = "n0", g.s.Level >= since.OrderedFolds && !g.one(3)
 		}
 		return c
-	case g.s.Level >= JobLimits && g.one(3):
-		return &LimitJob{ID: id, Concurrency: g.rnd.Uint32N(3)}
+	case g.s.Level >= since.JobLimits && g.one(3):
+		return &record.LimitJob{ID: id, Concurrency: g.rnd.Uint32N(3)}
 	case g.one(3):
-		if g.s.Level < spanlessFailures {
+		if g.s.Level < since.SpanlessFailures {
 			g.oldCancels[id] = true
 		}
-		return &CancelJob{ID: id}
+		return &record.CancelJob{ID: id}
 	case g.one(3):
 		return g.replace()
 	}
-	return &SealJob{ID: id, Total: j.Total}
+	return &record.SealJob{ID: id, Total: j.Total}
 }

@@ -3,502 +3,172 @@ package scheduler
 import (
 	"bytes"
 
-	"farm/internal/base/wire"
+	"farm/internal/work/source"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-// Job is a set of tasks that apply one function to many inputs.
-type Job struct {
-	ID         string
-	Body       []byte
-	Fold       string
-	By         string // token that opened it, or empty
-	Sealed     bool
-	Cancelled  bool
-	Total      uint64 // submitted tasks
-	Spawned    uint64 // tasks that other tasks submitted, included in Total
-	Succeeded  uint64
-	Failed     uint64 // failed or cancelled tasks
-	Folds      uint64 // fold tasks, including those of results in Waiting
-	Folded     uint64 // fold tasks that succeeded
-	FoldFailed uint64
-	LastFold   string // newest fold task that succeeded
-	FirstError string // first task that failed, in the order of the log
-	Created    int64
-	Finished   int64 // unix nanoseconds; 0 while the job is open
-
-	// CancelledTasks counts the cancelled tasks among Failed, and CancelledFolds the same for FoldFailed. Both
-	// leave out tasks that ended below the level WholeJobs.
-	CancelledTasks, CancelledFolds uint64
-
-	// Inputs is the number of inputs with which its tasks were submitted. Done is the number of
-	// inputs that have a result. Both are 0 if the job does not count its inputs.
-	Inputs, Done uint64
-	Round        uint64 // number of retries of the job
-	Mark         uint64 // order of the newest task that the current retry can replace
-
-	// An ordered job folds results in the order of its inputs, see job_foldorder.go. FoldAt is the
-	// position of the input whose result is next. Waiting is the number of results that have no
-	// fold task yet.
-	Ordered         bool
-	FoldAt, Waiting uint64
-
-	// AtCancel tells whether a cancelled job had received the end of its input.
-	AtCancel InputEnd
-	// Resuming is set while a retry brings back the tasks of a cancelled job, see job_resume.go.
-	Resuming bool
-
-	// CPUMicros is the processor time of all reported attempts, in microseconds. PeakKiB is their greatest
-	// peak memory, see recordUsage.
-	CPUMicros, PeakKiB uint64
-
-	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
-	Concurrency uint32
-	// Attendance needs the level HeldJobs, see job_attend.go.
-	Attendance Attendance
-
-	// These fields need the level JobRules.
-	Received Spans // see KnowsInputs
-	Stop     Stop
-	Begin    BeginState
-
-	// Discarded counts the created files that its tasks have not kept.
-	Discarded DiscardedFiles
-
-	Pace  Pace
-	Reuse JobReuse
-
-	Guard    *FoldGuard // nil unless OpenJob.Guarded was set
-	Progress FoldProgress
-	Changed  ChangedLimits
-
-	Tallies      Tallies
-	LeastRetries uint32 // retries that the task of an input gets at least when it starts, see RaiseRetries
-
-	Speculation JobSpeculation
-	durations   recentDurations // see TypicalInput
-
-	// Attached has the attachments that its tasks inherit, or is nil.
-	Attached *Attachments
-
-	Stage *JobStage // nil unless the job has earlier jobs
-
-	released      bool // the job no longer holds Attached
-	dirty, stored bool
-}
-
-func (s *State) addOpenJob(j *Job) {
-	s.jobs.open[j.ID] = j
-	s.memory.jobs += uint64(len(j.Body))
+func (s *State) addOpenJob(j *record.Job) {
+	s.jobs.Open[j.ID] = j
+	s.memory.Jobs += uint64(len(j.Body))
 }
 
 func (s *State) loadJob(b []byte) error {
-	j, err := decodeJob(b)
+	j, err := active.DecodeJob(b)
 	if err == nil {
-		j.stored = true
+		j.Stored = true
 		s.addOpenJob(j)
 	}
 	return err
 }
 
-// decodeJob reads the record of a job. Each optional field is a prefix, and their order is fixed.
-// Do not add another prefix: new fields get tags, and follow at the end.
-func decodeJob(b []byte) (*Job, error) {
-	r := wire.NewReader(b)
-	by, usage, _, v := readRecordHead(r)
-	var attached *Attachments
-	var released bool
-	if v == attachedVersion {
-		attached, released, v = readAttachments(r), r.Bool(), r.Byte()
-	}
-	var cancelledTasks, cancelledFolds uint64
-	if v == cancelledTasksVersion {
-		cancelledTasks, cancelledFolds, v = r.Uint(), r.Uint(), r.Byte()
-	}
-	var concurrency uint32
-	if v == limitedVersion {
-		concurrency, v = uint32(r.Uint()), r.Byte()
-	}
-	var attendance Attendance
-	if v == attendedVersion {
-		attendance, v = Attendance(r.Byte()), r.Byte()
-	}
-	var received Spans
-	var stop Stop
-	var begin BeginState
-	if v == ruledVersion {
-		received, stop, begin, v = readSpans(r), readStop(r), BeginState(r.Byte()), r.Byte()
-	}
-	var discarded DiscardedFiles
-	if v == discardedVersion {
-		discarded, v = readDiscarded(r), r.Byte()
-	}
-	var pace Pace
-	if v == pacedVersion {
-		pace, v = readPace(r), r.Byte()
-	}
-	var durations recentDurations
-	if v == timedVersion {
-		durations, v = readRecentDurations(r), r.Byte()
-	}
-	var speculation JobSpeculation
-	if v == speculatingVersion {
-		speculation, v = readJobSpeculation(r), r.Byte()
-	}
-	var reuse JobReuse
-	if v == reusingVersion {
-		reuse, v = JobReuse{Asked: true, Inputs: r.Uint()}, r.Byte()
-	}
-	var guard *FoldGuard
-	if v == guardedVersion {
-		guard, v = readFoldGuard(r), r.Byte()
-	}
-	var progress FoldProgress
-	if v == foldProgressVersion {
-		progress, v = readFoldProgress(r), r.Byte()
-	}
-	var changed ChangedLimits
-	if v == changedLimitsVersion {
-		changed, v = readChangedLimits(r), r.Byte()
-	}
-	var tallies Tallies
-	if v == talliedVersion {
-		tallies, v = readTallies(r), r.Byte()
-	}
-	var leastRetries uint32
-	if v == raisedVersion {
-		leastRetries, v = uint32(r.Uint()), r.Byte()
-	}
-	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
-		return nil, &VersionError{"job record", v, cancelledVersion}
-	}
-	j := &Job{By: by, ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),
-		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
-	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
-	j.Attached, j.released = attached, released
-	j.Concurrency, j.Attendance = concurrency, attendance
-	j.Received, j.Stop, j.Begin = received, stop, begin
-	j.Discarded = discarded
-	j.Pace = pace
-	j.durations, j.Speculation = durations, speculation
-	j.Reuse = reuse
-	j.Guard, j.Progress, j.Changed = guard, progress, changed
-	j.Tallies, j.LeastRetries = tallies, leastRetries
-	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
-	if v >= spawnedVersion {
-		j.Spawned = r.Uint()
-	}
-	if v == countedVersion || v >= bothVersion {
-		j.Inputs, j.Done, j.Round, j.Mark = r.Uint(), r.Uint(), r.Uint(), r.Uint()
-	}
-	if v >= orderedVersion {
-		j.Ordered, j.FoldAt, j.Waiting = true, r.Uint(), r.Uint()
-	}
-	if v == cancelledVersion {
-		j.Ordered, j.AtCancel, j.Resuming = r.Bool(), InputEnd(r.Byte()), r.Bool()
-	}
-	if err := j.readTagged(r); err != nil {
-		return nil, err
-	}
-	return j, r.Done()
-}
-
-// tagStage is the tag of Job.Stage.
-const tagStage = 1
-
-// readTagged reads the fields at the end of the record.
-func (j *Job) readTagged(r *wire.Reader) error {
-	for len(r.Rest()) > 0 && r.Err() == nil {
-		tag, value := r.Uint(), wire.NewReader(r.Bytes())
-		if tag != tagStage {
-			return &VersionError{What: "field of a job", Got: byte(min(tag, 255)), Want: tagStage}
-		}
-		j.Stage = readStage(value)
-		if err := value.Done(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// countedVersion is the record format of a job that counts its inputs.
-const countedVersion = 2
-
-// bothVersion is the record format of a job that counts its inputs and has tasks that other
-// tasks submitted.
-const bothVersion = 5
-
-// orderedVersion is the record format of an ordered job. It has all fields of bothVersion.
-const orderedVersion = 6
-
-// cancelledVersion is the record format of a job with AtCancel or Resuming. It has all fields of
-// orderedVersion.
-const cancelledVersion = 7
-
-// cancelledTasksVersion is the mark before the format of a job's record that counts cancelled tasks.
-const cancelledTasksVersion = 35
-
-// ruledVersion is the mark before the rest of the record of a job with Received, Stop or Begin.
-const ruledVersion = 37
-
-// counted reports whether the job counts its inputs. Such a job also records its failed tasks
-// for a retry.
-func (j *Job) counted() bool { return j.Inputs > 0 }
-
-// format returns the record format of the job.
-func (j *Job) format() byte {
-	counts := j.counted() || j.Round > 0 // a job can be cancelled and resumed before its first input
-	switch {
-	case j.AtCancel != EndUnknown || j.Resuming || j.Waiting > 0 && !j.Ordered:
-		return cancelledVersion
-	case j.Ordered:
-		return orderedVersion
-	case counts && j.Spawned > 0:
-		return bothVersion
-	case counts:
-		return countedVersion
-	case j.Spawned > 0:
-		return spawnedVersion
-	}
-	return recordVersion
-}
-
-func (j *Job) append(b []byte) []byte {
-	format := j.format()
-	b = appendOwner(b, j.By)
-	if u := (AttemptUsage{j.CPUMicros, j.PeakKiB}); u.known() {
-		b = u.append(append(b, usedVersion))
-	}
-	if j.Attached != nil {
-		b = wire.AppendBool(j.Attached.append(append(b, attachedVersion)), j.released)
-	}
-	if j.CancelledTasks+j.CancelledFolds > 0 {
-		b = wire.AppendUint(wire.AppendUint(append(b, cancelledTasksVersion), j.CancelledTasks), j.CancelledFolds)
-	}
-	if j.Concurrency > 0 {
-		b = wire.AppendUint(append(b, limitedVersion), uint64(j.Concurrency))
-	}
-	if j.Attendance != 0 {
-		b = append(b, attendedVersion, byte(j.Attendance))
-	}
-	if len(j.Received) > 0 || j.Stop != (Stop{}) || j.Begin != BeginDone {
-		b = append(j.Stop.append(j.Received.append(append(b, ruledVersion))), byte(j.Begin))
-	}
-	b = j.Discarded.append(b, discardedVersion)
-	if j.Pace != (Pace{}) {
-		b = j.Pace.append(append(b, pacedVersion))
-	}
-	if j.durations.count > 0 {
-		b = j.durations.append(append(b, timedVersion))
-	}
-	if !j.Speculation.none() {
-		b = j.Speculation.append(append(b, speculatingVersion))
-	}
-	if j.Reuse.Asked {
-		b = wire.AppendUint(append(b, reusingVersion), j.Reuse.Inputs)
-	}
-	b = j.Guard.append(b)
-	b = j.Progress.append(b)
-	b = j.Changed.append(b)
-	if len(j.Tallies) > 0 {
-		b = j.Tallies.append(append(b, talliedVersion))
-	}
-	if j.LeastRetries > 0 {
-		b = wire.AppendUint(append(b, raisedVersion), uint64(j.LeastRetries))
-	}
-	b = append(b, format)
-	b = wire.AppendString(b, j.ID)
-	b = wire.AppendBytes(b, j.Body)
-	b = wire.AppendString(b, j.Fold)
-	b = wire.AppendBool(b, j.Sealed)
-	b = wire.AppendBool(b, j.Cancelled)
-	for _, v := range [...]uint64{j.Total, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed} {
-		b = wire.AppendUint(b, v)
-	}
-	b = wire.AppendString(b, j.LastFold)
-	b = wire.AppendString(b, j.FirstError)
-	b = wire.AppendInt(b, j.Created)
-	b = wire.AppendInt(b, j.Finished)
-	if format >= spawnedVersion {
-		b = wire.AppendUint(b, j.Spawned)
-	}
-	if format == countedVersion || format >= bothVersion {
-		for _, v := range [...]uint64{j.Inputs, j.Done, j.Round, j.Mark} {
-			b = wire.AppendUint(b, v)
-		}
-	}
-	if format >= orderedVersion {
-		b = wire.AppendUint(wire.AppendUint(b, j.FoldAt), j.Waiting)
-	}
-	if format == cancelledVersion {
-		b = wire.AppendBool(append(wire.AppendBool(b, j.Ordered), byte(j.AtCancel)), j.Resuming)
-	}
-	if j.Stage != nil {
-		b = wire.AppendBytes(wire.AppendUint(b, tagStage), j.Stage.append(nil))
-	}
-	return b
-}
-
-func (s *State) openJob(c *OpenJob) Result {
+func (s *State) openJob(c *record.OpenJob) record.Result {
 	if s.Job(c.ID) != nil {
-		return Result{Code: Duplicate}
+		return record.Result{Code: record.Duplicate}
 	}
 	switch {
-	case !validID(c.ID, s.Level) || (c.Fold != "" && !ValidName(c.Fold)):
-		return refuse(Invalid, "a job id or namespace is not a name: %q, %q", c.ID, c.Fold)
-	case len(c.Body) > MaxBodyBytes:
-		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
+	case !record.ValidID(c.ID, s.Level) || (c.Fold != "" && !record.ValidName(c.Fold)):
+		return record.Refuse(record.Invalid, "a job id or namespace is not a name: %q, %q", c.ID, c.Fold)
+	case len(c.Body) > record.MaxBodyBytes:
+		return record.Refuse(record.Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), record.MaxBodyBytes)
 	case s.BeingRemoved(c.ID):
-		return refuse(Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
-	case len(s.jobs.open) >= MaxJobs:
-		return crowded("%d jobs are open, which is the limit", len(s.jobs.open))
+		return record.Refuse(record.Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
+	case len(s.jobs.Open) >= record.MaxJobs:
+		return record.Crowded("%d jobs are open, which is the limit", len(s.jobs.Open))
 	}
-	if r := firstRefusal(s.jobWorkAllowed(c), s.Pipelines.openAllowed(c, s.Level)); r.Code != OK {
+	if r := record.FirstRefusal(s.jobWorkAllowed(c), s.Pipelines.OpenAllowed(c, s.Level)); r.Code != record.OK {
 		return r
 	}
-	s.blobs.hold(c.Attached)
-	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
+	s.blobs.Hold(c.Attached)
+	j := &record.Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.Actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	j.Guard = newFoldGuard(c, s.Level)
-	s.Pipelines.link(j, c.Earlier)
+	s.Pipelines.Link(j, c.Earlier)
 	s.addOpenJob(j)
-	s.jobs.touch(j)
+	s.jobs.Touch(j)
 	s.awaitBegin(j)
-	return Result{Code: OK}
+	return record.Result{Code: record.OK}
 }
 
-func (s *State) sealJob(c *SealJob) Result {
-	j := s.jobs.open[c.ID]
+func (s *State) sealJob(c *record.SealJob) record.Result {
+	j := s.jobs.Open[c.ID]
 	switch {
 	case j == nil && s.rec.Get("h/"+c.ID) != nil:
-		s.jobs.sealStopped(c)
-		return Result{Code: Duplicate}
+		s.jobs.SealStopped(c)
+		return record.Result{Code: record.Duplicate}
 	case j == nil:
-		return refuse(NotFound, "there is no job %s", c.ID)
+		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
 	case j.Sealed && j.Round > 0:
-		return Result{Code: Duplicate} // retries have added tasks since, so Total no longer fits the client's number
-	case c.Inputs > 0 && s.Level >= WholeJobs:
+		return record.Result{Code: record.Duplicate} // retries have added tasks since, so Total no longer fits the client's number
+	case c.Inputs > 0 && s.Level >= since.WholeJobs:
 		if j.Inputs != c.Inputs {
-			return refuse(Conflict, "job %s has %d inputs, not %d", c.ID, j.Inputs, c.Inputs)
+			return record.Refuse(record.Conflict, "job %s has %d inputs, not %d", c.ID, j.Inputs, c.Inputs)
 		}
 	case j.Total-j.Spawned != c.Total:
-		return refuse(Conflict, "job %s has %d tasks, not %d", c.ID, j.Total-j.Spawned, c.Total)
+		return record.Refuse(record.Conflict, "job %s has %d tasks, not %d", c.ID, j.Total-j.Spawned, c.Total)
 	}
-	if r := s.Pipelines.sealAllowed(j); r.Code != OK {
+	if r := s.Pipelines.SealAllowed(j); r.Code != record.OK {
 		return r
 	}
 	j.Sealed = true
-	s.jobs.touch(j)
+	s.jobs.Touch(j)
 	s.endJob(j)
-	return Result{Code: OK}
+	return record.Result{Code: record.OK}
 }
 
-func (s *State) cancelJob(c *CancelJob) Result {
-	j := s.jobs.open[c.ID]
+func (s *State) cancelJob(c *record.CancelJob) record.Result {
+	j := s.jobs.Open[c.ID]
 	if j == nil {
 		if s.rec.Get("h/"+c.ID) != nil {
-			return Result{Code: Duplicate, Detail: "the job is finished"}
+			return record.Result{Code: record.Duplicate, Detail: "the job is finished"}
 		}
-		return refuse(NotFound, "there is no job %s", c.ID)
+		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
 	}
 	s.markCancelled(j)
 	forgetFailures(s.rec, j) // the limit is no longer the reason for the end
-	if s.Level >= portions {
-		j.Stop.sweepFrom = 1
+	if s.Level >= since.Portions {
+		j.Stop.SweepFrom = 1
 		s.sweep(j)
 	} else {
-		for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
+		for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job == c.ID }) {
 			s.cancelTask(t)
 		}
 	}
 	s.cancelBegin(j)
 	s.endJob(j)
-	return Result{Code: OK}
+	return record.Result{Code: record.OK}
 }
 
 // markCancelled lets an open job end as cancelled. The caller cancels its tasks.
-func (s *State) markCancelled(j *Job) {
-	if s.Level >= WholeJobs && !j.Cancelled {
-		j.AtCancel = EndMissing
+func (s *State) markCancelled(j *record.Job) {
+	if s.Level >= since.WholeJobs && !j.Cancelled {
+		j.AtCancel = record.EndMissing
 		if j.Sealed {
-			j.AtCancel = EndReceived
+			j.AtCancel = record.EndReceived
 		}
 	}
 	j.Sealed, j.Cancelled, j.Resuming = true, true, false
-	s.jobs.touch(j)
+	s.jobs.Touch(j)
 	s.stopFolding(j)
 }
 
 // countJob updates a job when one of its tasks has ended.
-func (s *State) countJob(j *Job, t *TaskRecord) {
+func (s *State) countJob(j *record.Job, t *record.Task) {
 	if j == nil {
 		return // the job is already finished
 	}
-	s.jobs.touch(j)
+	s.jobs.Touch(j)
 	s.countForStop(j, t)
-	if s.Level >= pacedJobs {
-		j.Pace.add(t)
+	if s.Level >= since.PacedJobs {
+		j.Pace.Add(t)
 	}
-	if s.Level >= Speculation {
-		j.durations.add(t)
+	if s.Level >= since.Speculation {
+		j.Durations.Add(t)
 	}
 	owed := false
 	switch {
-	case t.FoldOf != "" && t.State == Succeeded:
+	case t.FoldOf != "" && t.State == record.Succeeded:
 		j.Folded++
-		if t.inputsDone > 0 || j.LastFold == "" || s.Level < valuedFolds {
+		if t.InputsDone > 0 || j.LastFold == "" || s.Level < since.ValuedFolds {
 			j.LastFold = t.ID
 		}
-		if t.inputsDone > 0 {
-			j.recordFolded(t, s.Level)
+		if t.InputsDone > 0 {
+			j.RecordFolded(t, s.Level)
 		}
 	case t.FoldOf != "":
 		j.FoldFailed++
-	case t.State == Succeeded:
+	case t.State == record.Succeeded:
 		j.Succeeded++
 		owed = !s.foldResults(j, t)
 	default:
 		j.Failed++
-		if t.inputsDone > 0 {
+		if t.InputsDone > 0 {
 			owed = !s.foldResults(j, t)
-		} else if j.Ordered && !j.cutsOff(t) {
+		} else if j.Ordered && !j.CutsOff(t) {
 			s.foldInTurn(j, t, false)
 		}
 	}
-	if t.State == Cancelled && s.Level >= WholeJobs {
-		*j.cancelledCount(t)++
+	if t.State == record.Cancelled && s.Level >= since.WholeJobs {
+		*j.CancelledCount(t)++
 	}
-	if j.counted() {
-		s.unfinished.countInputs(j, t, owed)
+	if j.Counted() {
+		s.unfinished.CountInputs(j, t, owed)
 	}
-	if t.State != Succeeded && j.FirstError == "" {
+	if t.State != record.Succeeded && j.FirstError == "" {
 		j.FirstError = t.ID
 	}
 	s.endJob(j)
 }
 
-// cancelledCount returns CancelledFolds for a fold task, and CancelledTasks for any other one.
-func (j *Job) cancelledCount(t *TaskRecord) *uint64 {
-	if t.FoldOf != "" {
-		return &j.CancelledFolds
-	}
-	return &j.CancelledTasks
-}
-
-// uncountCancelled removes a task that a retry handles from the job's cancelled tasks, if it is one.
-func (j *Job) uncountCancelled(t *TaskRecord) {
-	if n := j.cancelledCount(t); t.State == Cancelled && *n > 0 {
-		*n--
-	}
-}
-
 // foldResults creates the fold task for the results of t, at once or in its turn. It returns
 // false if the job is cancelled. A retry of the job then folds the results.
-func (s *State) foldResults(j *Job, t *TaskRecord) bool {
+func (s *State) foldResults(j *record.Job, t *record.Task) bool {
 	switch {
 	case j.Fold == "":
 		return true
 	case j.Cancelled:
 		return false
-	case j.foldsInTurn():
+	case j.FoldsInTurn():
 		s.foldInTurn(j, t, true)
 		return true
 	}
@@ -508,49 +178,154 @@ func (s *State) foldResults(j *Job, t *TaskRecord) bool {
 }
 
 // createFoldTask creates the fold task for the results of t.
-func (s *State) createFoldTask(j *Job, t *TaskRecord) {
-	s.retention.freeFoldID(t, s.moment())
-	s.addTask(&TaskRecord{ID: foldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
-		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), facts: factsInJob(t, s.Level)})
+func (s *State) createFoldTask(j *record.Job, t *record.Task) {
+	s.retention.FreeFoldID(t, s.moment())
+	s.addTask(&record.Task{ID: record.FoldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: record.Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
+		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), Facts: factsInJob(t, s.Level)})
 }
 
 // endJob finishes a job if nothing is left to do. Call it after each change of the job. In an
 // ordered job it also creates the fold tasks that are next.
-func (s *State) endJob(j *Job) {
+func (s *State) endJob(j *record.Job) {
 	if j.Resuming {
 		return
 	}
-	if j.foldsInTurn() && j.Finished == 0 {
+	if j.FoldsInTurn() && j.Finished == 0 {
 		s.foldNext(j)
 	}
 	s.endStopped(j)
-	if !j.Sealed || j.Begin == BeginLive || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
+	if !j.Sealed || j.Begin == record.BeginLive || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
 		return
 	}
-	s.unfinished.countLostResults(j, s.Level)
+	s.unfinished.CountLostResults(j, s.Level)
 	endFailures(s.rec, j)
-	s.health.forgetJob(s.workers.list, j.ID)
+	s.health.ForgetJob(s.workers.List, j.ID)
 	delete(s.folding, j.ID)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
-		s.blobs.releaseJob(j, s.Clock)
-		s.Pipelines.release(j)
+		s.blobs.ReleaseJob(j, s.Clock)
+		s.Pipelines.Release(j)
 	}
-	s.Pipelines.recordCause(j)
-	if j.wantsDigest() { // the first task of a retry continues it
-		j.Stage.digest.state = digestUnwanted
+	s.Pipelines.RecordCause(j)
+	if j.WantsDigest() { // the first task of a retry continues it
+		j.Stage.Digest.State = record.DigestUnwanted
 	}
-	j.endHold()
+	j.EndHold()
 	j.Finished = max(s.Clock, 1)
-	delete(s.jobs.open, j.ID)
-	s.memory.jobs -= uint64(len(j.Body))
-	if j.stored {
+	delete(s.jobs.Open, j.ID)
+	s.memory.Jobs -= uint64(len(j.Body))
+	if j.Stored {
 		s.rec.Delete("j/" + j.ID)
 	}
-	rec := j.append(nil)
+	rec := j.Append(nil)
 	s.rec.Put("h/"+j.ID, rec)
-	s.retention.retainJob(j, uint64(len(rec)), s.moment())
-	s.emit(Effect{Kind: JobEnded, Job: j})
-	if s.Pipelines.isHeld(j.ID) {
-		s.dependencies.announce(j, s.Order, &s.pending.ended)
+	s.retention.RetainJob(j, uint64(len(rec)), s.moment())
+	s.emit(record.Effect{Kind: record.JobEnded, Job: j})
+	if s.Pipelines.IsHeld(j.ID) {
+		s.dependencies.Announce(j, s.Order, &s.pending.Ended)
 	}
+}
+
+// A local farm ends with the command that has started it, so the unfinished job of a killed command would continue with
+// the next farm in that folder. The command that starts that farm holds such a job instead. The scheduler only stores the
+// attendance of a job and starts no task of a held one.
+
+func (s *State) attendJob(c *record.AttendJob) record.Result {
+	j := s.Job(c.ID)
+	switch {
+	case s.Level < since.HeldJobs:
+		return record.Refuse(record.Invalid, "jobs can be held only from feature level %d on", since.HeldJobs)
+	case c.Attendance < record.Attended || c.Attendance > record.Held:
+		return record.Refuse(record.Invalid, "the attendance of the job is unknown")
+	case j == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
+	case j.Attendance == c.Attendance, c.Attendance == record.Held && (j.Finished != 0 || j.Cancelled):
+		return record.Result{Code: record.Duplicate}
+	}
+	changesLimit := j.Attendance == record.Held || c.Attendance == record.Held
+	j.Attendance = c.Attendance
+	if j.Finished != 0 {
+		s.rec.Put("h/"+j.ID, j.Append(nil))
+		return record.Result{Code: record.OK}
+	}
+	s.jobs.Touch(j)
+	if changesLimit {
+		s.applyJobLimit(j)
+	}
+	return record.Result{Code: record.OK}
+}
+
+func (s *State) limitJob(c *record.LimitJob) record.Result {
+	j := s.Job(c.ID)
+	switch {
+	case s.Level < since.JobLimits:
+		return record.Refuse(record.Invalid, "jobs can have a limit only from feature level %d on", since.JobLimits)
+	case c.Concurrency > record.MaxJobConcurrency:
+		return record.Refuse(record.Invalid, "the limit of running attempts is too high: use at most %d", record.MaxJobConcurrency)
+	case j == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
+	case j.Concurrency == c.Concurrency:
+		return record.Result{Code: record.Duplicate}
+	}
+	j.Concurrency = c.Concurrency
+	if j.Finished != 0 {
+		s.rec.Put("h/"+j.ID, j.Append(nil))
+		return record.Result{Code: record.OK}
+	}
+	s.jobs.Touch(j)
+	s.applyJobLimit(j)
+	return record.Result{Code: record.OK}
+}
+
+// applyJobLimit passes a change of LimitOf on to the tasks of an unfinished job.
+func (s *State) applyJobLimit(j *record.Job) {
+	if j.Total == 0 { // a new job need not search all live tasks
+		return
+	}
+	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job == j.ID && t.Placing.Joined() }) {
+		s.placement.Unclaim(&t.Placing) // it counts for the old limit
+		s.placement.SetJobLimit(&t.Placing, j.LimitOf(t), t.State == record.Running)
+		if a := t.SecondAttempt(); a != nil {
+			s.placement.SetJobLimit(&a.Placing, j.LimitOf(t), true)
+		}
+	}
+	s.reviewClaims(func(t *record.Task) bool { return t.Job == j.ID })
+}
+
+// awaitsEarlier lets a queued task of a stage look at its earlier jobs. It returns false if the task can go on to a worker, as
+// all other tasks can.
+func (s *State) awaitsEarlier(t *record.Task) bool {
+	j := s.Pipelines.StageOf(t)
+	if j == nil {
+		return false
+	}
+	t.ForgetProducts()
+	s.dependencies.Await(t, "")
+	s.touch(t)
+	found := s.Pipelines.Look(j, t)
+	s.entry.Spent[record.Informing] += found.Cost
+	if j.WantsDigest() {
+		s.folding[j.ID] = true // Advance continues it
+	}
+	switch {
+	case found.Skip != "":
+		s.fail(t, source.Skipped, found.Skip)
+		return true
+	case found.Awaits != "":
+		s.dependencies.Await(t, found.Awaits)
+		s.startWaiting(t)
+		return true
+	}
+	t.TakeProducts(&found)
+	if t.Options.Fingerprint == nil {
+		return false
+	}
+	earlier := s.reusableFor(&record.Submit{Job: t.Job, Options: t.Options})
+	if earlier == nil {
+		s.jobs.ApplyFingerprint(t, s.Level)
+		return false
+	}
+	s.blobs.KeepOutputFiles(t, earlier.OutputFiles(), !t.Options.Fingerprint.KeepsFiles, s.Clock)
+	s.jobs.PassResult(earlier, t, s.Level)
+	s.finish(t, record.Succeeded, bytes.Clone(earlier.Outcome))
+	return true
 }

@@ -1,43 +1,48 @@
 package scheduler
 
-import "testing"
+import (
+	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
 
 // newSimScene returns a farm at a level, in which the job "sim" is open.
 func newSimScene(t *testing.T, level uint64) *scene {
 	s := newStepScene(t)
-	s.state.Step(&RaiseLevel{level})
-	s.do(&OpenJob{ID: "sim"})
+	s.state.Step(&record.RaiseLevel{Level: level})
+	s.do(&record.OpenJob{ID: "sim"})
 	return s
 }
 
 // spawn lets a running private task succeed with the subtask ID/0.
 func (s *scene) spawn(id string) {
 	s.t.Helper()
-	t := s.wantState(id, Running)
-	s.do(&Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success,
-		Submits: []*Submit{{ID: id + "/0", Kind: Run}}})
+	t := s.wantState(id, record.Running)
+	s.do(&record.Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: record.Success,
+		Submits: []*record.Submit{{ID: id + "/0", Kind: record.Run}}})
 }
 
 // removeSim ends the job, and removes it at a level, after a restart.
-func (s *scene) removeSim(level uint64) Code {
+func (s *scene) removeSim(level uint64) record.Code {
 	s.t.Helper()
-	s.do(&CancelJob{"sim"})
-	s.state.Step(&RaiseLevel{level})
+	s.do(&record.CancelJob{ID: "sim"})
+	s.state.Step(&record.RaiseLevel{Level: level})
 	s.reload()
-	return s.state.Step(&RemoveJob{"sim"}).Code
+	return s.state.Step(&record.RemoveJob{ID: "sim"}).Code
 }
 
 func TestRemovalOfAJobSparesALoop(t *testing.T) {
-	const before, now = recordedDescent - 1, recordedDescent
+	const before, now = since.RecordedDescent - 1, since.RecordedDescent
 	for _, c := range []struct{ created, removed uint64 }{{before, before}, {before, now}, {now, now}} {
 		s := newSimScene(t, c.created)
 		loop := loopOf(2, false)
 		loop.ID = "sim.1"
 		s.do(loop)
 		failed := s.heads()[0].ID
-		s.end(failed, Permanent)
+		s.end(failed, record.Permanent)
 		s.runHeads()
-		if code := s.removeSim(c.removed); code != OK {
+		if code := s.removeSim(c.removed); code != record.OK {
 			t.Fatalf("%+v: the answer is %v", c, code)
 		}
 		if stays := s.state.Task(failed) != nil; stays != (c.removed == now) {
@@ -47,36 +52,36 @@ func TestRemovalOfAJobSparesALoop(t *testing.T) {
 }
 
 func TestRemovalOfAJobWaitsForNoForeignMessage(t *testing.T) {
-	for level, want := range map[uint64]Code{recordedDescent - 1: Conflict, recordedDescent: OK} {
-		s := newSimScene(t, recordedDescent-1)
-		s.do(&Submit{ID: "sim.1", Namespace: "c0", Kind: Run})
+	for level, want := range map[uint64]record.Code{since.RecordedDescent - 1: record.Conflict, since.RecordedDescent: record.OK} {
+		s := newSimScene(t, since.RecordedDescent-1)
+		s.do(&record.Submit{ID: "sim.1", Namespace: "c0", Kind: record.Run})
 		s.do(s.logReport("sim.1", "c1"))
 		if got := s.removeSim(level); got != want {
 			t.Errorf("level %d: the answer is %v, want %v", level, got, want)
 		}
-		s.wantState("sim.1/0", Running)
+		s.wantState("sim.1/0", record.Running)
 	}
 }
 
 // The level rises between the subtasks of the job's own input and their subtasks.
 func TestRemovalOfAJobTakesOnlyItsOwnSubtasks(t *testing.T) {
-	s := newSimScene(t, recordedDescent-1)
-	s.do(&Submit{ID: "sim.0", Job: "sim", Kind: Run})
+	s := newSimScene(t, since.RecordedDescent-1)
+	s.do(&record.Submit{ID: "sim.0", Job: "sim", Kind: record.Run})
 	s.spawn("sim.0")
-	s.do(&RaiseLevel{recordedDescent})
-	s.do(&OpenJob{ID: "other"})
-	for _, c := range []*Submit{{ID: "sim.1", Job: "sim"}, {ID: "sim.2"}, {ID: "sim.3", Job: "other"}} {
-		c.Kind = Run
+	s.do(&record.RaiseLevel{Level: since.RecordedDescent})
+	s.do(&record.OpenJob{ID: "other"})
+	for _, c := range []*record.Submit{{ID: "sim.1", Job: "sim"}, {ID: "sim.2"}, {ID: "sim.3", Job: "other"}} {
+		c.Kind = record.Run
 		s.do(c)
 		s.spawn(c.ID)
 	}
 	goes := map[string]bool{"sim.0/0": true, "sim.1/0": true, "sim.2/0": false, "sim.3/0": false}
 	for id := range goes {
 		s.spawn(id)
-		s.end(id+"/0", Permanent)
+		s.end(id+"/0", record.Permanent)
 	}
-	s.do(&PurgeTask{ID: "sim.2"})
-	if code := s.removeSim(recordedDescent); code != OK {
+	s.do(&record.PurgeTask{ID: "sim.2"})
+	if code := s.removeSim(since.RecordedDescent); code != record.OK {
 		t.Fatalf("the answer is %v", code)
 	}
 	for child, want := range goes {
@@ -89,15 +94,15 @@ func TestRemovalOfAJobTakesOnlyItsOwnSubtasks(t *testing.T) {
 }
 
 func TestNoPartHidesALoop(t *testing.T) {
-	for level, want := range map[uint64]bool{recordedDescent - 1: true, recordedDescent: false} {
+	for level, want := range map[uint64]bool{since.RecordedDescent - 1: true, since.RecordedDescent: false} {
 		s := newSimScene(t, level)
 		loop := loopOf(1, false)
 		loop.ID = "sim.1"
 		s.do(loop)
-		s.do(&Submit{ID: "sim.0", Job: "sim", Kind: Run})
-		x := s.wantState("sim.0", Running)
-		parts := []Part{{ID: "sim.0", Span: Span{0, 1}}, {ID: "sim.1", Span: Span{1, 1}}}
-		s.do(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success, Yield: &Yield{Parts: parts}})
+		s.do(&record.Submit{ID: "sim.0", Job: "sim", Kind: record.Run})
+		x := s.wantState("sim.0", record.Running)
+		parts := []record.Part{{ID: "sim.0", Span: record.Span{First: 0, Count: 1}}, {ID: "sim.1", Span: record.Span{First: 1, Count: 1}}}
+		s.do(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: record.Success, Yield: &record.Yield{Parts: parts}})
 		if hides := s.state.Task("sim.1") != nil; hides != want {
 			t.Errorf("level %d: a part has the ID of the loop: %t", level, hides)
 		}

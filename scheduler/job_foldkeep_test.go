@@ -3,22 +3,25 @@ package scheduler
 import (
 	"reflect"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // Each function leaves a live fold task of "a" that is not "a/fold", and returns its ID.
 var otherFoldTasks = map[string]func(*scene) string{
 	"the retry of the job": func(s *scene) string {
-		s.end("a/fold", Permanent)
-		s.do(&Replace{Job: "j", Round: 1, Task: "a/fold", Last: true, Items: []Replacement{{ID: "a/fold/r1"}}})
+		s.end("a/fold", record.Permanent)
+		s.do(&record.Replace{Job: "j", Round: 1, Task: "a/fold", Last: true, Items: []record.Replacement{{ID: "a/fold/r1"}}})
 		return "a/fold/r1"
 	},
 	"a part": func(s *scene) string {
-		t := s.wantState("a/fold", Running)
-		s.do(&Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Epoch: t.Epoch, Status: Permanent,
-			Parts: []Part{{ID: t.ID}, {ID: "a/0-0/fold"}}})
-		s.end("a/0-0/fold", Permanent)
-		s.end("a/fold", Success)
-		s.do(&Retry{ID: "a/0-0/fold"})
+		t := s.wantState("a/fold", record.Running)
+		s.do(&record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Epoch: t.Epoch, Status: record.Permanent,
+			Parts: []record.Part{{ID: t.ID}, {ID: "a/0-0/fold"}}})
+		s.end("a/0-0/fold", record.Permanent)
+		s.end("a/fold", record.Success)
+		s.do(&record.Retry{ID: "a/0-0/fold"})
 		return "a/0-0/fold"
 	},
 }
@@ -26,24 +29,24 @@ var otherFoldTasks = map[string]func(*scene) string{
 // newFoldScene returns a scene at level 9 in which "a/fold" runs. "a" has a failed input.
 func newFoldScene(t *testing.T) *scene {
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{countedFolds - 1})
+	s.do(&record.RaiseLevel{Level: since.CountedFolds - 1})
 	s.submitA("j")
-	s.do(&SealJob{ID: "j", Total: 1})
-	s.do(&Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: Permanent, Cause: "failed", InputsDone: 1})
+	s.do(&record.SealJob{ID: "j", Total: 1})
+	s.do(&record.Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Permanent, Cause: "failed", InputsDone: 1})
 	return s
 }
 
 func TestEachFoldTaskKeepsItsResults(t *testing.T) {
 	for name, leaveFold := range otherFoldTasks {
-		for level, keeps := range map[uint64]bool{countedFolds - 1: false, countedFolds: true} {
+		for level, keeps := range map[uint64]bool{since.CountedFolds - 1: false, since.CountedFolds: true} {
 			s := newFoldScene(t)
 			id := leaveFold(s)
-			s.state.Step(&RaiseLevel{level})
-			if r := mustLoad(s.state.settled()).Step(&RemoveTask{"a"}); (r.Code == Conflict) != keeps {
+			s.state.Step(&record.RaiseLevel{Level: level})
+			if r := mustLoad(s.state.settled()).Step(&record.RemoveTask{ID: "a"}); (r.Code == record.Conflict) != keeps {
 				t.Errorf("%s at level %d: the removal of the results gets %+v", name, level, r)
 			}
 			restarted := mustLoad(s.state.settled())
-			s.wait(2 * Retention)
+			s.wait(2 * record.Retention)
 			restarted.Advance(s.now)
 			if !reflect.DeepEqual(s.state.settled(), restarted.settled()) {
 				t.Errorf("%s at level %d: a replica that restarts differs", name, level)
@@ -51,9 +54,9 @@ func TestEachFoldTaskKeepsItsResults(t *testing.T) {
 			if got := s.state.InputOf(s.state.Task(id), "a"); (got != nil) != keeps {
 				t.Errorf("%s at level %d: the fold gets the results of %v", name, level, got)
 			}
-			s.end(id, Success)
-			s.wait(2 * Retention)
-			if s.state.Task("a") != nil || len(s.state.live.folds) > 0 {
+			s.end(id, record.Success)
+			s.wait(2 * record.Retention)
+			if s.state.Task("a") != nil || len(s.state.live.Folds) > 0 {
 				t.Errorf("%s at level %d: the results outlast their fold", name, level)
 			}
 		}
@@ -61,12 +64,12 @@ func TestEachFoldTaskKeepsItsResults(t *testing.T) {
 }
 
 func TestJobRetriesNoFoldWithoutResults(t *testing.T) {
-	for level, want := range map[uint64]Code{countedFolds - 1: OK, countedFolds: Conflict} {
+	for level, want := range map[uint64]record.Code{since.CountedFolds - 1: record.OK, since.CountedFolds: record.Conflict} {
 		s := newFoldScene(t)
-		s.end("a/fold", Permanent)
-		s.do(&RemoveTask{"a"})
-		s.state.Step(&RaiseLevel{level})
-		retry := &Replace{Job: "j", Round: 1, Task: "a/fold", Last: true, Items: []Replacement{{ID: "a/fold/r1"}}}
+		s.end("a/fold", record.Permanent)
+		s.do(&record.RemoveTask{ID: "a"})
+		s.state.Step(&record.RaiseLevel{Level: level})
+		retry := &record.Replace{Job: "j", Round: 1, Task: "a/fold", Last: true, Items: []record.Replacement{{ID: "a/fold/r1"}}}
 		if r := s.state.Step(retry); r.Code != want {
 			t.Errorf("level %d: %+v, want %v", level, r, want)
 		}

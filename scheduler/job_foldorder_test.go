@@ -8,19 +8,22 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // orderedJob creates an ordered job. Each task has count inputs, and its ID contains the first
 // one.
 func (s *scene) orderedJob(tasks int, count uint64) (ids []string) {
-	s.do(&RaiseLevel{Level: OrderedFolds})
-	s.do(&OpenJob{ID: "j", Fold: "f", Ordered: true})
+	s.do(&record.RaiseLevel{Level: since.OrderedFolds})
+	s.do(&record.OpenJob{ID: "j", Fold: "f", Ordered: true})
 	for i := range tasks {
 		first := uint64(i) * count
 		ids = append(ids, fmt.Sprint("t", first))
-		s.do(&Submit{ID: ids[i], Job: "j", Kind: Run, Inputs: count, Options: &TaskOptions{Span: Span{first, count}}})
+		s.do(&record.Submit{ID: ids[i], Job: "j", Kind: record.Run, Inputs: count, Options: &record.TaskOptions{Span: record.Span{First: first, Count: count}}})
 	}
-	s.do(&SealJob{ID: "j", Total: uint64(tasks)})
+	s.do(&record.SealJob{ID: "j", Total: uint64(tasks)})
 	return ids
 }
 
@@ -28,9 +31,9 @@ func (s *scene) orderedJob(tasks int, count uint64) (ids []string) {
 // folded.
 func (s *scene) runFolds() (order []string) {
 	s.t.Helper()
-	for n := s.state.namespaces.get("f"); n != nil && len(n.tasks) > 0; {
-		t := n.tasks[0]
-		s.end(t.ID, Success)
+	for n := s.state.namespaces.Get("f"); n != nil && len(n.Tasks) > 0; {
+		t := n.Tasks[0]
+		s.end(t.ID, record.Success)
 		order = append(order, t.FoldOf)
 	}
 	return order
@@ -41,7 +44,7 @@ func (s *scene) runFolds() (order []string) {
 func TestFoldsFollowTheInputs(t *testing.T) {
 	for seed := range seeds.Range(3, 20) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
-		s := newScene(t, MaxSlots)
+		s := newScene(t, record.MaxSlots)
 		ids := s.orderedJob(300, 2)
 		var want, got []string
 		failed := map[string]bool{}
@@ -52,7 +55,7 @@ func TestFoldsFollowTheInputs(t *testing.T) {
 			}
 		}
 		for i, at := range rnd.Perm(len(ids)) {
-			s.end(ids[at], map[bool]Status{false: Success, true: Permanent}[failed[ids[at]]])
+			s.end(ids[at], map[bool]record.Status{false: record.Success, true: record.Permanent}[failed[ids[at]]])
 			if i%7 == 0 {
 				got = append(got, s.runFolds()...)
 			}
@@ -76,19 +79,19 @@ func TestFoldsFollowTheInputs(t *testing.T) {
 // Many results wait for one input. They are then folded a few at a time, also on a replica that
 // loads its state in between.
 func TestManyFoldsWaitForOne(t *testing.T) {
-	s := newScene(t, MaxSlots)
+	s := newScene(t, record.MaxSlots)
 	ids := s.orderedJob(2000, 1)
 	for i, id := range ids[1:] { // most tasks fail, so that foldNext must skip more than one log entry allows
-		s.end(id, map[bool]Status{false: Success, true: Permanent}[i < 1500])
+		s.end(id, map[bool]record.Status{false: record.Success, true: record.Permanent}[i < 1500])
 	}
 	if folds := s.runFolds(); len(folds) > 0 {
 		t.Fatalf("folded before its turn: %v", folds)
 	}
-	s.end(ids[0], Success)
+	s.end(ids[0], record.Success)
 	var got []string
 	for entries := 0; s.state.Job("j").Finished == 0; entries++ {
-		n := s.state.namespaces.get("f")
-		isTooFarAhead := n != nil && len(n.tasks) > MaxFoldsAhead
+		n := s.state.namespaces.Get("f")
+		isTooFarAhead := n != nil && len(n.Tasks) > MaxFoldsAhead
 		if isTooFarAhead || entries > 2000 {
 			t.Fatalf("after %d entries: %+v", entries, n)
 		}
@@ -106,15 +109,15 @@ func TestManyFoldsWaitForOne(t *testing.T) {
 
 // Results of retried tasks are folded after all others.
 func TestRetriedInputsAreFoldedLast(t *testing.T) {
-	s := newScene(t, MaxSlots)
+	s := newScene(t, record.MaxSlots)
 	ids := s.orderedJob(4, 1)
-	s.end(ids[1], Permanent)
-	s.end(ids[3], Success)
-	s.do(&Replace{Job: "j", Round: 1, Task: ids[1], Items: []Replacement{{ID: ids[1] + "/r1"}}, Last: true})
-	s.end(ids[1]+"/r1", Success)
-	s.end(ids[2], Success)
+	s.end(ids[1], record.Permanent)
+	s.end(ids[3], record.Success)
+	s.do(&record.Replace{Job: "j", Round: 1, Task: ids[1], Items: []record.Replacement{{ID: ids[1] + "/r1"}}, Last: true})
+	s.end(ids[1]+"/r1", record.Success)
+	s.end(ids[2], record.Success)
 	s.reload()
-	s.end(ids[0], Success)
+	s.end(ids[0], record.Success)
 	if got, want := s.runFolds(), []string{ids[0], ids[2], ids[3], ids[1] + "/r1"}; !slices.Equal(got, want) {
 		t.Errorf("folded in the order %v, not %v", got, want)
 	}
@@ -125,26 +128,26 @@ func TestRetriedInputsAreFoldedLast(t *testing.T) {
 
 // A retry of a cancelled job folds the results that were waiting.
 func TestCancelledJobOwesWhatWaited(t *testing.T) {
-	s := newScene(t, MaxSlots)
+	s := newScene(t, record.MaxSlots)
 	ids := s.orderedJob(4, 1)
-	s.end(ids[2], Success)
-	s.end(ids[1], Success)
-	s.do(&CancelJob{ID: "j"})
-	s.end(ids[0], Stopped)
-	s.end(ids[3], Stopped)
+	s.end(ids[2], record.Success)
+	s.end(ids[1], record.Success)
+	s.do(&record.CancelJob{ID: "j"})
+	s.end(ids[0], record.Stopped)
+	s.end(ids[3], record.Stopped)
 	if err := checkOrdered(s.state); err != nil || s.state.Job("j").Finished == 0 {
 		t.Fatalf("%v, %+v", err, s.state.Job("j"))
 	}
 	s.reload()
 	for _, u := range s.state.Unfinished("j", 0, 10) {
-		c := &Replace{Job: "j", Round: 1, Task: u.Task, Last: true}
+		c := &record.Replace{Job: "j", Round: 1, Task: u.Task, Last: true}
 		if !u.Owed {
-			c.Items = []Replacement{{ID: u.Task + "/r1"}}
+			c.Items = []record.Replacement{{ID: u.Task + "/r1"}}
 		}
 		s.do(c)
 	}
-	s.end(ids[3]+"/r1", Success)
-	s.end(ids[0]+"/r1", Success)
+	s.end(ids[3]+"/r1", record.Success)
+	s.end(ids[0]+"/r1", record.Success)
 	got := s.runFolds()
 	slices.Sort(got)
 	if want := []string{ids[0] + "/r1", ids[1], ids[2], ids[3] + "/r1"}; !slices.Equal(got, want) {
@@ -154,22 +157,22 @@ func TestCancelledJobOwesWhatWaited(t *testing.T) {
 
 // A result that waits to be folded does not expire.
 func TestWaitingResultsDoNotExpire(t *testing.T) {
-	s := newScene(t, MaxSlots)
+	s := newScene(t, record.MaxSlots)
 	ids := s.orderedJob(3, 1)
-	s.end(ids[2], Success)
-	s.refused(&RemoveTask{ID: ids[2]}, Conflict, "")
+	s.end(ids[2], record.Success)
+	s.refused(&record.RemoveTask{ID: ids[2]}, record.Conflict, "")
 	for range 3 {
-		s.wait(Retention / 2)
-		s.submit(fmt.Sprint("next", s.now), "", Timing{}) // retention is checked when a task ends
-		s.end(fmt.Sprint("next", s.now), Success)
+		s.wait(record.Retention / 2)
+		s.submit(fmt.Sprint("next", s.now), "", record.Timing{}) // retention is checked when a task ends
+		s.end(fmt.Sprint("next", s.now), record.Success)
 		s.reload()
 	}
-	s.end(ids[1], Success)
-	s.end(ids[0], Success)
+	s.end(ids[1], record.Success)
+	s.end(ids[0], record.Success)
 	if got := s.runFolds(); !slices.Equal(got, ids) {
 		t.Errorf("folded %v", got)
 	}
-	s.wait(2 * neededExtension)
+	s.wait(2 * retention.NeededExtension)
 	if s.state.Task(ids[2]) != nil {
 		t.Error("a result that was folded long ago is still kept")
 	}
@@ -192,7 +195,7 @@ func checkOrdered(s *State) (err error) {
 				err = fmt.Errorf("task %s waits to be folded and is not kept for it", f.task)
 			}
 		}
-		if j := s.jobs.open[job]; j == nil || j.Cancelled {
+		if j := s.jobs.Open[job]; j == nil || j.Cancelled {
 			err = fmt.Errorf("task %s waits to be folded by job %s, which is not open", f.task, job)
 		}
 		return true
@@ -200,7 +203,7 @@ func checkOrdered(s *State) (err error) {
 	if len(tasks) != len(s.unfolded) {
 		return fmt.Errorf("%d tasks are kept for their fold, %d wait", len(s.unfolded), len(tasks))
 	}
-	for id, j := range s.jobs.open {
+	for id, j := range s.jobs.Open {
 		if j.Waiting != waiting[id] {
 			return fmt.Errorf("job %s counts %d results that wait, there are %d", id, j.Waiting, waiting[id])
 		}

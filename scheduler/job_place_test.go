@@ -5,21 +5,24 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // submitBatches opens a job with n batches of 100 inputs. The first letter of its ID is the user.
-func (l *lab) submitBatches(job string, n uint64, o TaskOptions) {
+func (l *lab) submitBatches(job string, n uint64, o record.TaskOptions) {
 	l.t.Helper()
 	token := l.tokens[job[:1]]
-	l.do(&As{token, &OpenJob{ID: job}})
+	l.do(&record.As{Token: token, Command: &record.OpenJob{ID: job}})
 	for i := range n {
-		o.Span = Span{100 * i, 100}
-		l.do(&As{token, &Submit{ID: fmt.Sprint(job, ".", 100*i), Job: job, Kind: Run, Inputs: 100, Options: &o}})
+		o.Span = record.Span{First: 100 * i, Count: 100}
+		l.do(&record.As{Token: token, Command: &record.Submit{ID: fmt.Sprint(job, ".", 100*i), Job: job, Kind: record.Run, Inputs: 100, Options: &o}})
 	}
 }
 
 // report returns the report of a running task, which the caller must apply.
-func (l *lab) report(id string, status Status) *Complete {
+func (l *lab) report(id string, status record.Status) *record.Complete {
 	l.t.Helper()
 	i := slices.Index(l.running, id)
 	if i < 0 {
@@ -27,7 +30,7 @@ func (l *lab) report(id string, status Status) *Complete {
 	}
 	l.running = slices.Delete(l.running, i, i+1)
 	x := l.state.Task(id)
-	c := &Complete{Task: id, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: status, Duration: 100 * second}
+	c := &record.Complete{Task: id, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: status, Duration: 100 * record.Second}
 	if n := l.state.Namespace(x.Namespace); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
@@ -35,11 +38,11 @@ func (l *lab) report(id string, status Status) *Complete {
 }
 
 // cut returns the parts of a batch. The new ones begin at the given positions.
-func (l *lab) cut(id string, positions []uint64) (parts []Part) {
+func (l *lab) cut(id string, positions []uint64) (parts []record.Part) {
 	x := l.state.Task(id)
-	bounds := slices.Concat([]uint64{x.span().First}, positions, []uint64{x.span().End()})
+	bounds := slices.Concat([]uint64{x.Span().First}, positions, []uint64{x.Span().End()})
 	for i, first := range bounds[:len(bounds)-1] {
-		parts = append(parts, Part{ID: fmt.Sprint(x.Job, ".", first), Span: Span{first, bounds[i+1] - first}})
+		parts = append(parts, record.Part{ID: fmt.Sprint(x.Job, ".", first), Span: record.Span{First: first, Count: bounds[i+1] - first}})
 	}
 	return parts
 }
@@ -47,13 +50,13 @@ func (l *lab) cut(id string, positions []uint64) (parts []Part) {
 // yield lets a running batch succeed with the inputs before the first position.
 func (l *lab) yield(id string, positions ...uint64) {
 	l.t.Helper()
-	c := l.report(id, Success)
-	c.Yield = &Yield{Parts: l.cut(id, positions), Hurries: strings.HasSuffix(id, ".0")}
+	c := l.report(id, record.Success)
+	c.Yield = &record.Yield{Parts: l.cut(id, positions), Hurries: strings.HasSuffix(id, ".0")}
 	l.do(c)
 }
 
 // divide lets a running batch end with a status that divides it.
-func (l *lab) divide(id string, status Status, positions ...uint64) {
+func (l *lab) divide(id string, status record.Status, positions ...uint64) {
 	l.t.Helper()
 	c := l.report(id, status)
 	c.Parts = l.cut(id, positions)
@@ -66,7 +69,7 @@ func (l *lab) expectStarts(want string) {
 	var got []string
 	for len(l.running) > 0 {
 		got = append(got, l.running[0])
-		l.do(l.report(l.running[0], Success))
+		l.do(l.report(l.running[0], record.Success))
 	}
 	if strings.Join(got, " ") != want {
 		l.t.Errorf("level %d: the order is %s, want %s", l.state.Level, got, want)
@@ -75,21 +78,21 @@ func (l *lab) expectStarts(want string) {
 
 func TestPartsRunInOrderUnderAConcurrencyOfOne(t *testing.T) {
 	one := new(uint32(1))
-	for name, limit := range map[string]Command{
-		"job":   &LimitJob{ID: "a", Concurrency: 1},
-		"queue": &SetQueue{Name: "q", Concurrency: one},
-		"key":   &SetQueue{Name: "q", KeyConcurrency: one},
+	for name, limit := range map[string]record.Command{
+		"job":   &record.LimitJob{ID: "a", Concurrency: 1},
+		"queue": &record.SetQueue{Name: "q", Concurrency: one},
+		"key":   &record.SetQueue{Name: "q", KeyConcurrency: one},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for level, want := range map[uint64]string{
-				keptPlaces - 1: "a.50 a.11 a.20 a.100 a.200",
-				keptPlaces:     "a.11 a.20 a.50 a.100 a.200",
+				since.KeptPlaces - 1: "a.50 a.11 a.20 a.100 a.200",
+				since.KeptPlaces:     "a.11 a.20 a.50 a.100 a.200",
 			} {
 				l := newLab(t, level, 4)
-				l.do(&SetQueue{Name: "q", Paused: new(true)})
-				l.submitBatches("a", 3, TaskOptions{Queue: "q", Key: "k"})
+				l.do(&record.SetQueue{Name: "q", Paused: new(true)})
+				l.submitBatches("a", 3, record.TaskOptions{Queue: "q", Key: "k"})
 				l.do(limit)
-				l.do(&SetQueue{Name: "q", Paused: new(false)})
+				l.do(&record.SetQueue{Name: "q", Paused: new(false)})
 				l.yield("a.0", 10, 50)
 				l.yield("a.10", 11, 20)
 				l.expectStarts(want)
@@ -101,16 +104,16 @@ func TestPartsRunInOrderUnderAConcurrencyOfOne(t *testing.T) {
 func TestPartsTakeTurns(t *testing.T) {
 	for name, c := range map[string]struct {
 		other       string
-		own, others TaskOptions
+		own, others record.TaskOptions
 	}{
 		"tokens":    {other: "b"},
-		"keys":      {other: "a2", own: TaskOptions{Key: "x"}, others: TaskOptions{Key: "y"}},
+		"keys":      {other: "a2", own: record.TaskOptions{Key: "x"}, others: record.TaskOptions{Key: "y"}},
 		"resources": {other: "b", own: cpus(1), others: cpus(1)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for level, want := range map[uint64]string{
-				keptPlaces - 1: "a.10 a.20 a.30 X.0 a.100 X.100",
-				keptPlaces:     "X.0 a.10 X.100 a.20 a.30 a.100",
+				since.KeptPlaces - 1: "a.10 a.20 a.30 X.0 a.100 X.100",
+				since.KeptPlaces:     "X.0 a.10 X.100 a.20 a.30 a.100",
 			} {
 				l := newLab(t, level, 1)
 				l.submitBatches("a", 2, c.own)
@@ -125,20 +128,20 @@ func TestPartsTakeTurns(t *testing.T) {
 // A failed trial divides its batch with the status Snoozed. The task "urgent" has one more than
 // the job's priority.
 func TestDivisionKeepsPriorityAndPlace(t *testing.T) {
-	for _, status := range []Status{Failure, Permanent, Snoozed} {
+	for _, status := range []record.Status{record.Failure, record.Permanent, record.Snoozed} {
 		for level, want := range map[uint64]string{
-			keptPlaces - 1: "a.0 a.5 a.50 urgent a.100 later",
-			keptPlaces:     "urgent a.0 a.5 a.50 a.100 later",
+			since.KeptPlaces - 1: "a.0 a.5 a.50 urgent a.100 later",
+			since.KeptPlaces:     "urgent a.0 a.5 a.50 a.100 later",
 		} {
 			l := newLab(t, level, 1)
-			l.submitBatches("a", 2, TaskOptions{})
-			l.do(&Submit{ID: "later", Kind: Run})
+			l.submitBatches("a", 2, record.TaskOptions{})
+			l.do(&record.Submit{ID: "later", Kind: record.Run})
 			l.divide("a.0", status, 50)
-			l.do(&Submit{ID: "urgent", Kind: Run, Priority: 1})
+			l.do(&record.Submit{ID: "urgent", Kind: record.Run, Priority: 1})
 			l.divide("a.0", status, 5)
 			l.expectStarts(want)
 			for _, id := range []string{"a.0", "a.5", "a.50"} {
-				if got := l.state.Task(id).Priority; (got == 0) != (level == keptPlaces) {
+				if got := l.state.Task(id).Priority; (got == 0) != (level == since.KeptPlaces) {
 					t.Errorf("level %d: %s has the priority %d", level, id, got)
 				}
 			}
@@ -147,10 +150,10 @@ func TestDivisionKeepsPriorityAndPlace(t *testing.T) {
 }
 
 func TestPartsSpreadOverFreeSlotsBeforeLaterBatches(t *testing.T) {
-	l := newLab(t, keptPlaces, 3)
-	l.submitBatches("a", 5, TaskOptions{})
+	l := newLab(t, since.KeptPlaces, 3)
+	l.submitBatches("a", 5, record.TaskOptions{})
 	l.yield("a.100", 110, 120, 130)
-	l.do(l.report("a.200", Success))
+	l.do(l.report("a.200", record.Success))
 	l.yield("a.0", 10)
 	if want := []string{"a.110", "a.120", "a.10"}; !slices.Equal(l.running, want) {
 		t.Errorf("the running tasks are %q, want %q", l.running, want)
@@ -159,50 +162,50 @@ func TestPartsSpreadOverFreeSlotsBeforeLaterBatches(t *testing.T) {
 }
 
 func TestPartKeepsItsPlaceAfterALostWorker(t *testing.T) {
-	l := newLab(t, keptPlaces, 1)
-	l.submitBatches("a", 2, TaskOptions{})
+	l := newLab(t, since.KeptPlaces, 1)
+	l.submitBatches("a", 2, record.TaskOptions{})
 	l.yield("a.0", 10, 20)
 	l.running = nil
-	l.do(&WorkerLost{Worker: "w", Incarnation: 1})
-	l.do(&WorkerUp{Worker: "w", Incarnation: 2, Slots: 1})
+	l.do(&record.WorkerLost{Worker: "w", Incarnation: 1})
+	l.do(&record.WorkerUp{Worker: "w", Incarnation: 2, Slots: 1})
 	l.expectStarts("a.10 a.20 a.100")
 }
 
 func TestRetriedPartWaitsBehindAllOthers(t *testing.T) {
-	l := newLab(t, keptPlaces, 1)
-	l.submitBatches("a", 2, TaskOptions{})
+	l := newLab(t, since.KeptPlaces, 1)
+	l.submitBatches("a", 2, record.TaskOptions{})
 	l.yield("a.0", 10, 20)
-	l.do(l.report("a.10", Permanent))
-	l.do(&Retry{ID: "a.10"})
+	l.do(l.report("a.10", record.Permanent))
+	l.do(&record.Retry{ID: "a.10"})
 	l.expectStarts("a.20 a.100 a.10")
 }
 
 func TestPlacesBeginWithTheirLevel(t *testing.T) {
-	l := newLab(t, keptPlaces-1, 1)
-	l.submitBatches("a", 3, TaskOptions{})
+	l := newLab(t, since.KeptPlaces-1, 1)
+	l.submitBatches("a", 3, record.TaskOptions{})
 	l.yield("a.0", 10, 50)
-	l.do(&RaiseLevel{keptPlaces})
+	l.do(&record.RaiseLevel{Level: since.KeptPlaces})
 	l.yield("a.10", 11)
-	l.do(l.report("a.11", Success))
-	l.do(l.report("a.50", Success))
+	l.do(l.report("a.11", record.Success))
+	l.do(l.report("a.50", record.Success))
 	l.yield("a.100", 110)
 	l.expectStarts("a.110 a.200")
 }
 
 func TestDividedFoldKeepsItsPlace(t *testing.T) {
 	for level, want := range map[uint64]string{
-		keptPlaces - 1: "later a.0/0-49/fold a.0/fold a.100/fold",
-		keptPlaces:     "a.0/0-49/fold a.0/fold a.100/fold later",
+		since.KeptPlaces - 1: "later a.0/0-49/fold a.0/fold a.100/fold",
+		since.KeptPlaces:     "a.0/0-49/fold a.0/fold a.100/fold later",
 	} {
 		l := newLab(t, level, 1)
-		l.do(&OpenJob{ID: "a", Fold: "sum"})
+		l.do(&record.OpenJob{ID: "a", Fold: "sum"})
 		for _, id := range []string{"a.0", "a.100"} {
-			l.do(&Submit{ID: id, Job: "a", Kind: Run})
+			l.do(&record.Submit{ID: id, Job: "a", Kind: record.Run})
 		}
 		l.finish(2)
-		l.do(&Submit{ID: "later", Kind: Run})
-		c := l.report("a.0/fold", Failure)
-		c.Parts = []Part{{ID: "a.0/fold"}, {ID: "a.0/0-49/fold"}}
+		l.do(&record.Submit{ID: "later", Kind: record.Run})
+		c := l.report("a.0/fold", record.Failure)
+		c.Parts = []record.Part{{ID: "a.0/fold"}, {ID: "a.0/0-49/fold"}}
 		l.do(c)
 		l.expectStarts(want)
 	}

@@ -1,55 +1,50 @@
 package scheduler
 
+import (
+	"farm/scheduler/internal/access"
+	"farm/scheduler/record"
+)
+
 // This file has the rows of the commands about jobs. rules.go explains the columns.
 
-var openJobRules = rules[*OpenJob]{
-	right:     mayRun[*OpenJob],
+var openJobRules = rules[*record.OpenJob]{
+	right:     mayRun[*record.OpenJob],
 	covers:    (*State).coversOpenJob,
 	starts:    (*State).workOfOpenJob,
 	lends:     no,
 	adds:      (*State).isNewJob,
 	backlog:   (*State).openJobWaits,
-	holds:     admitsItsValues[*OpenJob],
-	audit:     nothing[*OpenJob],
-	review:    nothing[*OpenJob],
-	continues: never[*OpenJob],
-	paused:    pauseRefuses[*OpenJob],
+	holds:     admitsItsValues[*record.OpenJob],
+	audit:     nothing[*record.OpenJob],
+	review:    nothing[*record.OpenJob],
+	continues: never[*record.OpenJob],
+	paused:    pauseRefuses[*record.OpenJob],
 }
 
-func (c *OpenJob) row() row { return openJobRules.of(c) }
-
-func (s *State) coversOpenJob(t *Token, c *OpenJob) Result {
-	r := firstRefusal(t.coversFold(c.Fold), t.CoversJob(s.Job(c.ID)))
-	for _, e := range c.Earlier[:min(len(c.Earlier), MaxEarlierJobs)] { // openJob refuses more
-		r = firstRefusal(r, t.CoversJob(s.Job(e.ID)))
+func (s *State) coversOpenJob(t *record.Token, c *record.OpenJob) record.Result {
+	r := record.FirstRefusal(t.CoversFold(c.Fold), t.CoversJob(s.Job(c.ID)))
+	for _, e := range c.Earlier[:min(len(c.Earlier), record.MaxEarlierJobs)] { // openJob refuses more
+		r = record.FirstRefusal(r, t.CoversJob(s.Job(e.ID)))
 	}
 	return r
 }
 
-func (*State) workOfOpenJob(c *OpenJob) startedWork { return startedWork{options: c.options()} }
+func (*State) workOfOpenJob(c *record.OpenJob) startedWork { return startedWork{options: c.Options()} }
 
-func (s *State) isNewJob(c *OpenJob) bool { return s.Job(c.ID) == nil }
+func (s *State) isNewJob(c *record.OpenJob) bool { return s.Job(c.ID) == nil }
 
-func (s *State) openJobWaits(c *OpenJob) bool {
+func (s *State) openJobWaits(c *record.OpenJob) bool {
 	return s.isNewJob(c) && s.exceedsShare(s.memoryOfJobs())
 }
 
 // jobCommand is a command that changes one existing job, and starts nothing.
 type jobCommand interface {
-	Command
-	jobID() string
+	record.Command
+	TargetJob() string
 }
 
-func (c *AttendJob) jobID() string     { return c.ID }
-func (c *CancelJob) jobID() string     { return c.ID }
-func (c *LimitFailures) jobID() string { return c.ID }
-func (c *LimitJob) jobID() string      { return c.ID }
-func (c *RaiseRetries) jobID() string  { return c.ID }
-func (c *SealJob) jobID() string       { return c.ID }
-func (c *SpeculateJob) jobID() string  { return c.ID }
-
-func coversItsJob[C jobCommand](s *State, t *Token, c C) Result {
-	return t.CoversJob(s.Job(c.jobID()))
+func coversItsJob[C jobCommand](s *State, t *record.Token, c C) record.Result {
+	return t.CoversJob(s.Job(c.TargetJob()))
 }
 
 var jobRules = rules[jobCommand]{
@@ -66,85 +61,74 @@ var jobRules = rules[jobCommand]{
 	paused:    pauseAccepts[jobCommand],
 }
 
-func (c *AttendJob) row() row     { return jobRules.of(c) }
-func (c *LimitFailures) row() row { return jobRules.of(c) }
-func (c *LimitJob) row() row      { return jobRules.of(c) }
-func (c *RaiseRetries) row() row  { return jobRules.of(c) }
-func (c *SealJob) row() row       { return jobRules.of(c) }
-func (c *SpeculateJob) row() row  { return jobRules.of(c) }
-
-var cancelJobRules = rules[*CancelJob]{
-	right:     mayRun[*CancelJob],
-	covers:    coversItsJob[*CancelJob],
-	starts:    startsNothing[*CancelJob],
+var cancelJobRules = rules[*record.CancelJob]{
+	right:     mayRun[*record.CancelJob],
+	covers:    coversItsJob[*record.CancelJob],
+	starts:    startsNothing[*record.CancelJob],
 	lends:     no,
-	adds:      never[*CancelJob],
-	backlog:   never[*CancelJob],
-	holds:     holdsNothing[*CancelJob],
+	adds:      never[*record.CancelJob],
+	backlog:   never[*record.CancelJob],
+	holds:     holdsNothing[*record.CancelJob],
 	audit:     (*State).auditCancelJob,
-	review:    nothing[*CancelJob],
+	review:    nothing[*record.CancelJob],
 	continues: (*State).jobStillCancels,
-	paused:    pauseRemoves[*CancelJob],
+	paused:    pauseRemoves[*record.CancelJob],
 }
 
-func (c *CancelJob) row() row { return cancelJobRules.of(c) }
-
-func (s *State) auditCancelJob(c *CancelJob) {
-	s.access.audit(s.moment(), userEvents, "job.cancel", c.ID, "")
+func (s *State) auditCancelJob(c *record.CancelJob) {
+	s.access.Audit(s.moment(), access.UserEvents, "job.cancel", c.ID, "")
 }
 
-func (s *State) jobStillCancels(c *CancelJob) bool {
-	j := s.jobs.open[c.ID]
-	return j != nil && j.cancelsInPortions(s.Level)
+func (s *State) jobStillCancels(c *record.CancelJob) bool {
+	j := s.jobs.Open[c.ID]
+	return j != nil && j.CancelsInPortions(s.Level)
 }
 
-var removeJobRules = rules[*RemoveJob]{
-	right:     mayRun[*RemoveJob],
+var removeJobRules = rules[*record.RemoveJob]{
+	right:     mayRun[*record.RemoveJob],
 	covers:    (*State).coversRemoveJob,
-	starts:    startsNothing[*RemoveJob],
+	starts:    startsNothing[*record.RemoveJob],
 	lends:     no,
-	adds:      never[*RemoveJob],
-	backlog:   never[*RemoveJob],
-	holds:     holdsNothing[*RemoveJob],
+	adds:      never[*record.RemoveJob],
+	backlog:   never[*record.RemoveJob],
+	holds:     holdsNothing[*record.RemoveJob],
 	audit:     (*State).auditRemoveJob,
-	review:    nothing[*RemoveJob],
-	continues: never[*RemoveJob], // its client asks BeingRemoved
-	paused:    pauseRemoves[*RemoveJob],
+	review:    nothing[*record.RemoveJob],
+	continues: never[*record.RemoveJob], // its client asks BeingRemoved
+	paused:    pauseRemoves[*record.RemoveJob],
 }
 
-func (c *RemoveJob) row() row { return removeJobRules.of(c) }
-
-func (s *State) coversRemoveJob(t *Token, c *RemoveJob) Result { return s.coversRemoval(t, c.ID) }
-
-func (s *State) auditRemoveJob(c *RemoveJob) {
-	s.access.audit(s.moment(), userEvents, "job.remove", c.ID, "")
+func (s *State) coversRemoveJob(t *record.Token, c *record.RemoveJob) record.Result {
+	return s.coversRemoval(t, c.ID)
 }
 
-var replaceRules = rules[*Replace]{
-	right:     mayRun[*Replace],
+func (s *State) auditRemoveJob(c *record.RemoveJob) {
+	s.access.Audit(s.moment(), access.UserEvents, "job.remove", c.ID, "")
+}
+
+var replaceRules = rules[*record.Replace]{
+	right:     mayRun[*record.Replace],
 	covers:    (*State).coversReplace,
 	starts:    (*State).workOfReplace,
 	lends:     yes,
 	adds:      (*State).replaceAdds,
 	backlog:   (*State).replaceWaits,
-	holds:     admitsItsValues[*Replace],
-	audit:     nothing[*Replace],
-	review:    nothing[*Replace],
-	continues: never[*Replace],
-	paused:    pauseRefuses[*Replace],
+	holds:     admitsItsValues[*record.Replace],
+	audit:     nothing[*record.Replace],
+	review:    nothing[*record.Replace],
+	continues: never[*record.Replace],
+	paused:    pauseRefuses[*record.Replace],
 }
 
-func (c *Replace) row() row { return replaceRules.of(c) }
-
-func (s *State) coversReplace(t *Token, c *Replace) Result {
+func (s *State) coversReplace(t *record.Token, c *record.Replace) record.Result {
 	r := t.CoversJob(s.Job(c.Job))
-	if x := s.Task(c.Task); x != nil && t.inherits(x.By) {
-		return firstRefusal(r, s.mayRunAgain(t, x))
+	if x := s.Task(c.Task); x != nil && t.Inherits(x.By) {
+		return record.FirstRefusal(r, s.mayRunAgain(t, x))
 	}
 	return r
 }
 
-func (s *State) workOfReplace(c *Replace) startedWork {
+func (s *State) workOfReplace(c *record.Replace) startedWork {
 	t := s.Task(c.Task)
 	if t == nil {
 		return startedWork{}
@@ -152,11 +136,11 @@ func (s *State) workOfReplace(c *Replace) startedWork {
 	return startedWork{options: t.Options, owner: t.By}
 }
 
-func (s *State) replaceAdds(c *Replace) bool {
+func (s *State) replaceAdds(c *record.Replace) bool {
 	t := s.Task(c.Task)
-	return t != nil && s.unfinished.has(c.Job, t)
+	return t != nil && s.unfinished.Has(c.Job, t)
 }
 
-func (s *State) replaceWaits(c *Replace) bool {
+func (s *State) replaceWaits(c *record.Replace) bool {
 	return s.replaceAdds(c) && s.retryAddsToBacklog(c.Task)
 }

@@ -5,6 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // speculation plays the lines of a transcript about second attempts.
@@ -15,7 +18,7 @@ func (p *player) speculation() []string {
 		j := p.s.Job(f.words[1])
 		x := j.Speculation
 		return []string{fmt.Sprintf("typical %v s; %d started, %d won, %d needless, %v s; the farm has %+v",
-			float64(j.TypicalInput())/float64(second), x.Started, x.Won, x.Needless, float64(x.Time)/float64(second), p.s.Counts())}
+			float64(j.TypicalInput())/float64(record.Second), x.Started, x.Won, x.Needless, float64(x.Time)/float64(record.Second), p.s.Counts())}
 	case "tallies":
 		var lines []string
 		for _, x := range p.s.Job(f.words[1]).Tallies {
@@ -24,13 +27,13 @@ func (p *player) speculation() []string {
 		return lines
 	case "save":
 		t := p.s.Task(f.words[1]).LiveAttempt(uint32(f.number("attempt", 0)))
-		access := CheckpointAccess{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation}
-		r := p.s.Step(&SaveCheckpoint{CheckpointAccess: access, Number: uint64(f.number("number", 0)), Data: []byte(f.text("data", ""))})
+		access := record.CheckpointAccess{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation}
+		r := p.s.Step(&record.SaveCheckpoint{CheckpointAccess: access, Number: uint64(f.number("number", 0)), Data: []byte(f.text("data", ""))})
 		data, _ := p.s.LoadCheckpoint(&access)
 		return []string{fmt.Sprintf("%s, the checkpoint is %q", r.Code, data)}
 	}
 	due := p.s.SpeculationDue(p.s.Clock)
-	r := p.s.Step(&Speculate{})
+	r := p.s.Step(&record.Speculate{})
 	effects := p.take()
 	if due != (len(effects) > 0) {
 		p.t.Errorf("SpeculationDue is %v, but Speculate has the effects %q", due, effects)
@@ -48,36 +51,36 @@ type machine struct {
 const hung = 1_000_000
 
 // runOnMachines runs a job of cells with the given durations in simulated time. It returns the job at its end.
-func runOnMachines(t *testing.T, machines []machine, durations []int64, mode SpeculationMode) *Job {
-	const step = second / 10
+func runOnMachines(t *testing.T, machines []machine, durations []int64, mode record.SpeculationMode) *record.Job {
+	const step = record.Second / 10
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Level: Speculation})
+	s.Step(&record.RaiseLevel{Level: since.Speculation})
 	for i, m := range machines {
-		s.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: m.slots})
-		s.Step(&Return{Worker: fmt.Sprint("w", i), Incarnation: 1}) // it then gets no work in advance
+		s.Step(&record.WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: m.slots})
+		s.Step(&record.Return{Worker: fmt.Sprint("w", i), Incarnation: 1}) // it then gets no work in advance
 	}
-	s.Step(&OpenJob{ID: "j"})
-	s.Step(&SpeculateJob{ID: "j", Mode: mode})
+	s.Step(&record.OpenJob{ID: "j"})
+	s.Step(&record.SpeculateJob{ID: "j", Mode: mode})
 	took := map[string]int64{}
 	for i, d := range durations {
 		took[fmt.Sprint("t", i)] = d
-		s.Step(&Submit{ID: fmt.Sprint("t", i), Job: "j", Kind: Run})
+		s.Step(&record.Submit{ID: fmt.Sprint("t", i), Job: "j", Kind: record.Run})
 	}
-	s.Step(&SealJob{ID: "j", Total: uint64(len(durations))})
-	for now := step; s.jobs.open["j"] != nil; now += step {
-		if now > 3600*second {
+	s.Step(&record.SealJob{ID: "j", Total: uint64(len(durations))})
+	for now := step; s.jobs.Open["j"] != nil; now += step {
+		if now > 3600*record.Second {
 			t.Fatalf("the job does not end on the machines %v", machines)
 		}
 		s.Advance(now)
 		for i, m := range machines {
 			for _, a := range s.Assigned(fmt.Sprint("w", i)) {
 				if d := took[a.ID] * m.slowness; now-a.Started >= d {
-					s.Step(&Complete{Task: a.ID, Attempt: a.Attempt, Worker: a.Worker, Incarnation: 1, Status: Success, Duration: d})
+					s.Step(&record.Complete{Task: a.ID, Attempt: a.Attempt, Worker: a.Worker, Incarnation: 1, Status: record.Success, Duration: d})
 				}
 			}
 		}
 		if s.SpeculationDue(now) {
-			s.Step(&Speculate{})
+			s.Step(&record.Speculate{})
 		}
 		s.Effects()
 	}
@@ -91,13 +94,13 @@ func TestSlowMachineCostsLittle(t *testing.T) {
 		slots := 1 + rnd.Uint32N(4)
 		durations := make([]int64, int(slots)*10+rnd.IntN(30))
 		for i := range durations {
-			durations[i] = 2*second + rnd.Int64N(second)
+			durations[i] = 2*record.Second + rnd.Int64N(record.Second)
 		}
 		healthy := []machine{{slots, 1}, {slots, 1}}
-		without := runOnMachines(t, healthy, durations, SpeculateNever).Finished
+		without := runOnMachines(t, healthy, durations, record.SpeculateNever).Finished
 		for _, slowness := range []int64{20, hung} {
 			all := slices.Insert(slices.Clone(healthy), rnd.IntN(3), machine{slots, slowness})
-			if with := runOnMachines(t, all, durations, SpeculateCells).Finished; with*10 > without*13 {
+			if with := runOnMachines(t, all, durations, record.SpeculateCells).Finished; with*10 > without*13 {
 				t.Errorf("seed %d: the job takes %d ns on %v, and %d ns without the slow machine", seed, with, all, without)
 			}
 		}
@@ -107,7 +110,7 @@ func TestSlowMachineCostsLittle(t *testing.T) {
 // Two hung machines do not pass their tasks to each other.
 func TestTwoHungMachines(t *testing.T) {
 	for inputs := 8; inputs < 20; inputs++ {
-		runOnMachines(t, []machine{{4, hung}, {1, 1}, {4, hung}}, slices.Repeat([]int64{second}, inputs), SpeculateCells)
+		runOnMachines(t, []machine{{4, hung}, {1, 1}, {4, hung}}, slices.Repeat([]int64{record.Second}, inputs), record.SpeculateCells)
 	}
 }
 
@@ -119,9 +122,9 @@ func TestUnevenInputsAreNotSlower(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		durations := make([]int64, 5+rnd.IntN(40))
 		for i := range durations {
-			durations[i] = second / 4 << rnd.IntN(7)
+			durations[i] = record.Second / 4 << rnd.IntN(7)
 		}
-		plain, j := runOnMachines(t, machines, durations, SpeculateNever), runOnMachines(t, machines, durations, SpeculateCells)
+		plain, j := runOnMachines(t, machines, durations, record.SpeculateNever), runOnMachines(t, machines, durations, record.SpeculateCells)
 		x := j.Speculation
 		if j.Finished != plain.Finished || x.Needless != x.Started || (x.Started > 0) != (x.Time > 0) || plain.Speculation.Started > 0 {
 			t.Errorf("seed %d: the job ends at %d with %+v, and at %d without second attempts", seed, j.Finished, x, plain.Finished)

@@ -6,25 +6,28 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // singles submits n tasks outside jobs. The first letter of their IDs is the user, in upper case.
-func (l *lab) singles(prefix string, n int, o TaskOptions) {
+func (l *lab) singles(prefix string, n int, o record.TaskOptions) {
 	l.t.Helper()
 	for i := range n {
-		l.do(WithToken(l.tokens[strings.ToLower(prefix[:1])], &Submit{ID: fmt.Sprint(prefix, "-", i), Kind: Run, Options: o.clone()}))
+		l.do(record.WithToken(l.tokens[strings.ToLower(prefix[:1])], &record.Submit{ID: fmt.Sprint(prefix, "-", i), Kind: record.Run, Options: o.Clone()}))
 	}
 }
 
 // loop opens a loop of the user a in namespaces of its own.
-func (l *lab) loop(id string, members int, rounds uint64, o TaskOptions) {
+func (l *lab) loop(id string, members int, rounds uint64, o record.TaskOptions) {
 	l.t.Helper()
-	c := &OpenStep{ID: id, Rounds: rounds, Task: &Submit{Kind: Run, Body: []byte("x"), Options: &o}}
+	c := &record.OpenStep{ID: id, Rounds: rounds, Task: &record.Submit{Kind: record.Run, Body: []byte("x"), Options: &o}}
 	for i := range members {
 		c.Group = append(c.Group, fmt.Sprint(id, i))
 	}
-	l.do(WithToken(l.tokens["a"], c))
+	l.do(record.WithToken(l.tokens["a"], c))
 }
 
 // labWithoutTokens returns a lab whose users cannot be told apart.
@@ -37,22 +40,22 @@ func labWithoutTokens(t testing.TB, level uint64, slots uint32) *lab {
 // Each case runs on one slot. In its orders, a, b and c are jobs, A, B and C are single tasks of
 // the same users, and l and m are loops of a.
 func TestEverybodyGetsATurn(t *testing.T) {
-	var plain TaskOptions
-	limited, keyed := TaskOptions{Queue: "limited"}, TaskOptions{Key: "k"}
-	licensed := TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{Counted: map[string]uint32{"licence": 1}}}}
-	jobThenSingles := func(ofJob, ofSingles TaskOptions) func(*lab) {
+	var plain record.TaskOptions
+	limited, keyed := record.TaskOptions{Queue: "limited"}, record.TaskOptions{Key: "k"}
+	licensed := record.TaskOptions{Requires: &record.Requirements{Amounts: resources.Amounts{Counted: map[string]uint32{"licence": 1}}}}
+	jobThenSingles := func(ofJob, ofSingles record.TaskOptions) func(*lab) {
 		return func(l *lab) {
 			l.submit("a", 4, ofJob)
 			l.singles("B", 2, ofSingles)
 		}
 	}
-	loopThenJob := func(o TaskOptions) func(*lab) {
+	loopThenJob := func(o record.TaskOptions) func(*lab) {
 		return func(l *lab) {
 			l.loop("l", 1, 3, o)
 			l.submit("a", 4, o)
 		}
 	}
-	forgottenTask := func(ofSingles TaskOptions) func(*lab) {
+	forgottenTask := func(ofSingles record.TaskOptions) func(*lab) {
 		return func(l *lab) {
 			l.submit("a", 4, plain)
 			l.singles("A", 1, ofSingles)
@@ -147,13 +150,13 @@ func TestEverybodyGetsATurn(t *testing.T) {
 		}},
 		{name: "a lower priority", before: "aaaBl", submit: func(l *lab) {
 			l.submit("a", 3, plain)
-			l.do(&As{l.tokens["b"], &Submit{ID: "B", Kind: Run, Priority: -1}})
-			l.do(&As{l.tokens["c"], &Submit{ID: "last", Kind: Run, Priority: -2}})
+			l.do(&record.As{Token: l.tokens["b"], Command: &record.Submit{ID: "B", Kind: record.Run, Priority: -1}})
+			l.do(&record.As{Token: l.tokens["c"], Command: &record.Submit{ID: "last", Kind: record.Run, Priority: -2}})
 		}},
 		{name: "one namespace", before: "aaaAB", submit: func(l *lab) {
 			l.submit("a", 3, plain)
-			l.do(&As{l.tokens["a"], &Submit{ID: "A", Kind: Run, Namespace: "n"}})
-			l.do(&As{l.tokens["b"], &Submit{ID: "B", Kind: Run, Namespace: "n"}})
+			l.do(&record.As{Token: l.tokens["a"], Command: &record.Submit{ID: "A", Kind: record.Run, Namespace: "n"}})
+			l.do(&record.As{Token: l.tokens["b"], Command: &record.Submit{ID: "B", Kind: record.Run, Namespace: "n"}})
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -163,10 +166,10 @@ func TestEverybodyGetsATurn(t *testing.T) {
 			}
 			run := func(level, raised uint64) string {
 				l := open(t, level, 1)
-				l.do(&SetQueue{Name: "limited", Concurrency: new(uint32(5))})
+				l.do(&record.SetQueue{Name: "limited", Concurrency: new(uint32(5))})
 				c.submit(l)
 				if raised > level {
-					l.do(&RaiseLevel{raised})
+					l.do(&record.RaiseLevel{Level: raised})
 				}
 				order := l.finish(100)
 				l.wantNoStoredTurn()
@@ -176,13 +179,13 @@ func TestEverybodyGetsATurn(t *testing.T) {
 			if after == "" {
 				after = c.before
 			}
-			if got := run(commonTurns-1, 0); got != c.before {
+			if got := run(since.CommonTurns-1, 0); got != c.before {
 				t.Errorf("the order is %s below the level, want %s", got, c.before)
 			}
-			if got := run(commonTurns, 0); got != after {
+			if got := run(since.CommonTurns, 0); got != after {
 				t.Errorf("the order is %s, want %s", got, after)
 			}
-			if got := run(commonTurns-1, commonTurns); got != after {
+			if got := run(since.CommonTurns-1, since.CommonTurns); got != after {
 				t.Errorf("the order is %s if the level rises while the tasks wait, want %s", got, after)
 			}
 		})
@@ -191,9 +194,9 @@ func TestEverybodyGetsATurn(t *testing.T) {
 
 // A newcomer gets the free slots until it has as many as the job.
 func TestSingleTasksGetTheirShareOfSlots(t *testing.T) {
-	l := newLab(t, commonTurns, 4)
-	l.submit("a", 40, TaskOptions{})
-	l.singles("B", 20, TaskOptions{})
+	l := newLab(t, since.CommonTurns, 4)
+	l.submit("a", 40, record.TaskOptions{})
+	l.singles("B", 20, record.TaskOptions{})
 	if got := l.finish(16); got != "aaaaBBaaBBaaBBaa" {
 		t.Errorf("the order is %s", got)
 	}
@@ -201,16 +204,16 @@ func TestSingleTasksGetTheirShareOfSlots(t *testing.T) {
 
 // Short tasks of one namespace follow each other in one slot, which must not keep it from a job.
 func TestLineOfSingleTasksGivesUpItsSlot(t *testing.T) {
-	for level, isServed := range map[uint64]bool{commonTurns - 1: false, commonTurns: true} {
+	for level, isServed := range map[uint64]bool{since.CommonTurns - 1: false, since.CommonTurns: true} {
 		l := newLab(t, level, 1)
-		l.state.Worker("w").Average = lookahead / 2 // one task in advance
-		l.took = lookahead / 2
-		l.state.workers.touch(l.state.Worker("w"))
+		l.state.Worker("w").Average = record.Lookahead / 2 // one task in advance
+		l.took = record.Lookahead / 2
+		l.state.workers.Touch(l.state.Worker("w"))
 		l.state = mustLoad(l.state.settled())
 		for i := range 40 {
-			l.do(&As{l.tokens["a"], &Submit{ID: fmt.Sprint("A", i), Kind: Run, Namespace: fmt.Sprint("n", i%2)}})
+			l.do(&record.As{Token: l.tokens["a"], Command: &record.Submit{ID: fmt.Sprint("A", i), Kind: record.Run, Namespace: fmt.Sprint("n", i%2)}})
 		}
-		l.submit("b", 1, TaskOptions{})
+		l.submit("b", 1, record.TaskOptions{})
 		if got := l.finish(8); strings.Contains(got, "b") != isServed {
 			t.Errorf("level %d: the order is %s", level, got)
 		}
@@ -219,17 +222,17 @@ func TestLineOfSingleTasksGivesUpItsSlot(t *testing.T) {
 
 // A call keeps its turns with timers, and also takes turns with a colleague's job.
 func TestCallsTakeTurnsWithJobsAndTimers(t *testing.T) {
-	for level, want := range map[uint64]string{commonTurns - 1: "aaaaaatctctt", commonTurns: "atacatacatat"} {
+	for level, want := range map[uint64]string{since.CommonTurns - 1: "aaaaaatctctt", since.CommonTurns: "atacatacatat"} {
 		l := newLab(t, level, 1)
 		l.do(uploadOf("v1"))
-		l.do(&As{l.tokens["b"], deployCommand("*", "v1", 0, "A.Pay")})
-		l.submit("a", 6, TaskOptions{})
+		l.do(&record.As{Token: l.tokens["b"], Command: deployCommand("*", "v1", 0, "A.Pay")})
+		l.submit("a", 6, record.TaskOptions{})
 		for _, id := range []string{"t0", "t1", "t2", "t3", "c0", "c1"} {
 			c := methodCall(id, id, "A.Pay", "")
 			if id[0] == 't' {
 				c.Delay = 1
 			}
-			l.do(&As{l.tokens["b"], c})
+			l.do(&record.As{Token: l.tokens["b"], Command: c})
 			l.state.Advance(l.state.Clock + 1)
 		}
 		if got := l.finish(100); got != want {
@@ -240,48 +243,48 @@ func TestCallsTakeTurnsWithJobsAndTimers(t *testing.T) {
 
 // The side of the callers must not spend its turn on a call that waits for the job of its token.
 func TestCallBehindItsJobHoldsUpNoCaller(t *testing.T) {
-	l := newLab(t, commonTurns, 1)
+	l := newLab(t, since.CommonTurns, 1)
 	l.do(uploadOf("v1"))
-	l.do(&As{l.tokens["b"], deployCommand("*", "v1", 0, "A.Pay")})
-	l.submit("a", 8, TaskOptions{})
+	l.do(&record.As{Token: l.tokens["b"], Command: deployCommand("*", "v1", 0, "A.Pay")})
+	l.submit("a", 8, record.TaskOptions{})
 	for _, id := range []string{"t0", "t1", "t2", "t3"} {
 		timer := methodCall(id, id, "A.Pay", "")
 		timer.Delay = 1
-		l.do(&As{l.tokens["b"], timer})
+		l.do(&record.As{Token: l.tokens["b"], Command: timer})
 		l.state.Advance(l.state.Clock + 1)
 	}
-	l.do(&As{l.tokens["a"], methodCall("A0", "A0", "A.Pay", "")})
-	l.do(&As{l.tokens["c"], methodCall("C0", "C0", "A.Pay", "")})
+	l.do(&record.As{Token: l.tokens["a"], Command: methodCall("A0", "A0", "A.Pay", "")})
+	l.do(&record.As{Token: l.tokens["c"], Command: methodCall("C0", "C0", "A.Pay", "")})
 	if got, want := l.finish(100), "atCatatataaaaA"; got != want {
 		t.Errorf("the order is %s, want %s", got, want)
 	}
 }
 
 func TestMessageOfAnUndoneLoopBecomesASingleTask(t *testing.T) {
-	s := newSceneOfLevel(t, commonTurns)
-	s.do(&OpenStep{ID: "a", Group: trio[:1], Rounds: 2, Task: &Submit{Kind: Run, Body: []byte("a")}})
+	s := newSceneOfLevel(t, since.CommonTurns)
+	s.do(&record.OpenStep{ID: "a", Group: trio[:1], Rounds: 2, Task: &record.Submit{Kind: record.Run, Body: []byte("a")}})
 	part := s.state.Head("c0").ID
 	s.payThroughBank(part)
-	s.do(&Cancel{ID: part + "/0/0"})
+	s.do(&record.Cancel{ID: part + "/0/0"})
 	kept := s.state.Task(part + "/0/1")
-	before := kept.placing.Turns().Role
-	s.do(&ChangeStep{ID: "a", Change: UndoStep})
-	if after := kept.placing.Turns().Role; before != placement.OfLoop || after != placement.Single {
+	before := kept.Placing.Turns().Role
+	s.do(&record.ChangeStep{ID: "a", Change: record.UndoStep})
+	if after := kept.Placing.Turns().Role; before != placement.OfLoop || after != placement.Single {
 		t.Errorf("its role changes from %d to %d", before, after)
 	}
 }
 
 // checkShares compares the shares of the live tasks with those that a replica would derive after a restart.
 func checkShares(s *State) error {
-	if s.Level < commonTurns {
+	if s.Level < since.CommonTurns {
 		return nil
 	}
-	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.placing.Joined() }) {
-		side := t.ownSide(s.Level)
-		if s.pulled[s.namespaces.get(t.Namespace)] == t {
+	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Placing.Joined() }) {
+		side := t.OwnSide(s.Level)
+		if s.pulled[s.namespaces.Get(t.Namespace)] == t {
 			side = placement.Pulled
 		}
-		if got, want := t.placing.Turns(), t.turnsIn(side, s.jobs.open[t.Job], s.steps.of(t), s.Level); got != want {
+		if got, want := t.Placing.Turns(), loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.Of(t), s.Level); got != want {
 			return fmt.Errorf("task %s has the turns %+v, want %+v", t.ID, got, want)
 		}
 	}
@@ -293,17 +296,17 @@ func checkShares(s *State) error {
 func BenchmarkTurn(b *testing.B) {
 	for _, waiting := range []int{1000, 990_000} {
 		b.Run(fmt.Sprint(waiting), func(b *testing.B) {
-			l := newLab(b, NewestLevel, 4)
+			l := newLab(b, record.NewestLevel, 4)
 			s, submitted := l.state, 0
 			submit := func(user, job string) {
 				submitted++
-				if r := s.Step(&As{l.tokens[user], &Submit{ID: fmt.Sprint("t", submitted), Job: job, Kind: Run}}); r.Code != OK {
+				if r := s.Step(&record.As{Token: l.tokens[user], Command: &record.Submit{ID: fmt.Sprint("t", submitted), Job: job, Kind: record.Run}}); r.Code != record.OK {
 					b.Fatal(r)
 				}
 				s.Effects()
 			}
-			l.submit("a", 0, TaskOptions{})
-			l.submit("b", 0, TaskOptions{})
+			l.submit("a", 0, record.TaskOptions{})
+			l.submit("b", 0, record.TaskOptions{})
 			for range waiting / 4 {
 				submit("a", "a")
 				submit("b", "b")
@@ -312,9 +315,9 @@ func BenchmarkTurn(b *testing.B) {
 			}
 			s.Settle()
 			for b.Loop() {
-				t := s.Worker("w").assigned()[0]
+				t := s.Worker("w").AssignedTasks()[0]
 				user, job := t.By[:1], t.Job
-				s.Step(&Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Status: Success, Duration: second})
+				s.Step(&record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Status: record.Success, Duration: record.Second})
 				submit(user, job)
 			}
 		})

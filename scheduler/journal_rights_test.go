@@ -6,14 +6,16 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/wire"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // valueScene has a loop of four rounds in c0. The value of each round is its number.
 type valueScene struct{ *scene }
 
 func (s valueScene) begin() {
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: []string{"level:10", "level:9"}})
-	s.do(&OpenStep{ID: "l", Group: trio[:1], Rounds: 4, Task: &Submit{Kind: Run, Body: []byte("turn")}})
+	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: []string{"level:10", "level:9"}})
+	s.do(&record.OpenStep{ID: "l", Group: trio[:1], Rounds: 4, Task: &record.Submit{Kind: record.Run, Body: []byte("turn")}})
 }
 
 func (s valueScene) addImport(name string) {
@@ -21,8 +23,8 @@ func (s valueScene) addImport(name string) {
 }
 
 func (s valueScene) removeItem(key string) {
-	d := Delta{Delete: []string{key}}
-	s.do(&Submit{ID: "removal", Namespace: "c0", Kind: Patch, Body: d.Encode()})
+	d := record.Delta{Delete: []string{key}}
+	s.do(&record.Submit{ID: "removal", Namespace: "c0", Kind: record.Patch, Body: d.Encode()})
 }
 
 // runRounds lets one part succeed for each name. It first finds out that it needs the namespace with
@@ -37,9 +39,9 @@ func (s valueScene) runRounds(imports ...string) {
 			continue
 		}
 		lack := *c
-		lack.Status, lack.Access = Incomplete, &Access{Reads: []Stamp{{Namespace: name}}}
+		lack.Status, lack.Access = record.Incomplete, &record.Access{Reads: []record.Stamp{{Namespace: name}}}
 		s.do(&lack)
-		c.Attempt, c.Epoch, c.BaseVersion, c.Access = s.wantState(id, Running).Attempt, 0, 0, &Access{}
+		c.Attempt, c.Epoch, c.BaseVersion, c.Access = s.wantState(id, record.Running).Attempt, 0, 0, &record.Access{}
 		s.do(c)
 	}
 }
@@ -90,38 +92,38 @@ func TestValuesAreFilteredLikeTheirParts(t *testing.T) {
 			s.addImport("payroll")
 			s.begin()
 			s.runRounds("payroll", "", "", "")
-			s.wait(second)
-			s.do(&Submit{ID: "drop", Namespace: "c0", Kind: Drop})
+			s.wait(record.Second)
+			s.do(&record.Submit{ID: "drop", Namespace: "c0", Kind: record.Drop})
 			s.setLog("anew", "c0")
 		}},
 		"a level that rises": {unscoped: "4 [3 4]", scoped: "4 [2 3 4]", play: func(s valueScene) {
 			s.addImport("payroll")
 			s.begin()
 			s.runRounds("payroll", "")
-			s.state.Step(&RaiseLevel{scopedValues})
+			s.state.Step(&record.RaiseLevel{Level: since.ScopedValues})
 			s.runRounds("", "")
 		}},
 	} {
-		for level, want := range map[uint64]string{scopedValues - 1: row.unscoped, scopedValues: row.scoped} {
+		for level, want := range map[uint64]string{since.ScopedValues - 1: row.unscoped, since.ScopedValues: row.scoped} {
 			t.Run(fmt.Sprint(name, " at level ", level), func(t *testing.T) {
 				s := valueScene{newSceneOfLevel(t, level)}
 				row.play(s)
 				s.reload()
 				s.wantValues(nil, all)
-				s.wantValues(&Token{ID: "boss", Grant: Grant{Role: RoleRead, Namespaces: allNames, Queues: []string{DefaultQueue}}}, all)
-				s.wantValues(&Token{ID: "intern", Grant: Grant{Role: RoleRead, Namespaces: []string{"c*"}, Queues: allNames}}, want)
+				s.wantValues(&record.Token{ID: "boss", Grant: record.Grant{Role: record.RoleRead, Namespaces: allNames, Queues: []string{record.DefaultQueue}}}, all)
+				s.wantValues(&record.Token{ID: "intern", Grant: record.Grant{Role: record.RoleRead, Namespaces: []string{"c*"}, Queues: allNames}}, want)
 			})
 		}
 	}
 }
 
-func (s valueScene) wantValues(token *Token, want string) {
+func (s valueScene) wantValues(token *record.Token, want string) {
 	s.t.Helper()
 	j := s.state.Journal("l", token, wholeJournal)
 	if got := fmt.Sprint(j.Value, " ", j.SeriesValues); got != want {
 		s.t.Errorf("token %+v sees %q, want %q", token, got, want)
 	}
-	if alone := s.state.Journal("l", token, JournalQuery{}); alone.Value != j.Value || alone.ValueRound != j.ValueRound {
+	if alone := s.state.Journal("l", token, record.JournalQuery{}); alone.Value != j.Value || alone.ValueRound != j.ValueRound {
 		s.t.Errorf("without the series, token %+v sees %q of round %d", token, alone.Value, alone.ValueRound)
 	}
 }

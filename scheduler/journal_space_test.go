@@ -8,6 +8,9 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // filmScene runs loops of one namespace each. Each round creates one bundle of two bytes, such as "l1".
@@ -18,13 +21,13 @@ func newFilmScene(t *testing.T, level, rounds uint64) filmScene {
 }
 
 func (s filmScene) open(id string, rounds uint64) {
-	s.do(&OpenStep{ID: id, Group: []string{"of-" + id}, Rounds: rounds, Task: methodCall("", "", "T.Round", "program")})
+	s.do(&record.OpenStep{ID: id, Group: []string{"of-" + id}, Rounds: rounds, Task: methodCall("", "", "T.Round", "program")})
 }
 
 // shoot runs the present round of each named loop, one second apart.
 func (s filmScene) shoot(ids ...string) {
 	for _, id := range ids {
-		s.wait(second)
+		s.wait(record.Second)
 		x := s.state.StepDetails(id, nil)
 		frame := fmt.Sprint(id, x.RunningRound)
 		c := s.logReport(x.CellIDs[0])
@@ -34,8 +37,8 @@ func (s filmScene) shoot(ids ...string) {
 	}
 }
 
-func (s filmScene) receipt(id string, next uint64) *ReceiveFiles {
-	return &ReceiveFiles{Loop: id, Journal: s.state.Journal(id, nil, JournalQuery{}).Space.ID, NextBundle: next}
+func (s filmScene) receipt(id string, next uint64) *record.ReceiveFiles {
+	return &record.ReceiveFiles{Loop: id, Journal: s.state.Journal(id, nil, record.JournalQuery{}).Space.ID, NextBundle: next}
 }
 
 // wantFrames checks which of some frames the farm still stores.
@@ -46,7 +49,7 @@ func (s filmScene) wantFrames(among, want string) {
 		s.t.Fatal(err)
 	}
 	got := slices.DeleteFunc(strings.Fields(among), func(frame string) bool {
-		_, exists := s.state.blobs.chunks.count(chunk.HashOf([]byte(frame)))
+		_, exists := s.state.blobs.Chunks.Count(chunk.HashOf([]byte(frame)))
 		return !exists
 	})
 	if strings.Join(got, " ") != want {
@@ -56,28 +59,28 @@ func (s filmScene) wantFrames(among, want string) {
 
 func TestReceivedFilesGiveWayOldestFirst(t *testing.T) {
 	const all = "l1 m1 m2 l2 l3 m3 l4 m4"
-	s := newFilmScene(t, yieldingFiles, 9)
+	s := newFilmScene(t, since.YieldingFiles, 9)
 	s.open("m", 9)
 	s.shoot("l", "m", "m", "l", "l", "m", "l", "m")
-	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.do(&record.FreeFiles{Bytes: 1 << 30})
 	s.wantFrames(all, all)
 
 	s.do(s.receipt("l", 2))
 	s.do(s.receipt("m", 3))
-	s.refused(s.receipt("m", 1), Duplicate, "")
+	s.refused(s.receipt("m", 1), record.Duplicate, "")
 	s.wantFrames(all, all)
-	s.do(&FreeFiles{Bytes: 3})
+	s.do(&record.FreeFiles{Bytes: 3})
 	s.wantFrames(all, "m2 l2 l3 m3 l4 m4")
-	s.do(&FreeFiles{Bytes: 1})
+	s.do(&record.FreeFiles{Bytes: 1})
 	s.wantFrames(all, "l2 l3 m3 l4 m4")
-	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.do(&record.FreeFiles{Bytes: 1 << 30})
 	s.wantFrames(all, "l3 l4 m4")
 	if s.state.FilesCanGiveWay(s.now) {
 		t.Error("the leader would keep asking for space")
 	}
 
 	for from, lacksFiles := range []bool{true, true, false} {
-		j := s.state.Journal("l", nil, JournalQuery{Files: true, FromBundle: uint64(from)})
+		j := s.state.Journal("l", nil, record.JournalQuery{Files: true, FromBundle: uint64(from)})
 		if j.Space.GaveWay != lacksFiles || j.Space.GaveWayRound != 2 || j.FileBytes != 4 {
 			t.Errorf("from bundle %d, the journal is %+v", from, j)
 		}
@@ -85,98 +88,98 @@ func TestReceivedFilesGiveWayOldestFirst(t *testing.T) {
 }
 
 func TestLastPartsGiveWayOnlyOnFullDisks(t *testing.T) {
-	s := newFilmScene(t, yieldingFiles, 2)
+	s := newFilmScene(t, since.YieldingFiles, 2)
 	s.open("m", 1)
 	s.shoot("l", "l", "m")
 	s.do(s.receipt("l", 2))
-	s.do(&SetFull{Reason: "n1"})
-	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.do(&record.SetFull{Reason: "n1"})
+	s.do(&record.FreeFiles{Bytes: 1 << 30})
 	s.wantFrames("l1 l2 m1", "l2 m1") // the client has yet to read the part
-	if s.state.FilesCanGiveWay(s.now) || !s.state.FilesCanGiveWay(s.now+lastPartsTime) {
+	if s.state.FilesCanGiveWay(s.now) || !s.state.FilesCanGiveWay(s.now+retention.LastPartsTime) {
 		t.Error("the leader does not ask again at the right time")
 	}
-	s.wait(lastPartsTime)
-	s.do(&SetFull{})
-	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.wait(retention.LastPartsTime)
+	s.do(&record.SetFull{})
+	s.do(&record.FreeFiles{Bytes: 1 << 30})
 	s.wantFrames("l2 m1", "l2 m1")
 	s.wantBundles("l2")
 
-	s.do(&SetFull{Reason: "n1"})
-	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.do(&record.SetFull{Reason: "n1"})
+	s.do(&record.FreeFiles{Bytes: 1 << 30})
 	s.wantFrames("l2 m1", "m1")
 }
 
 func TestLastPartsWithResultsStayOnFullDisks(t *testing.T) {
 	for _, result := range []*api.Outcome{{Value: []byte("42")}, {Stdout: []byte("42")}} {
-		s := newFilmScene(t, yieldingFiles, 2)
+		s := newFilmScene(t, since.YieldingFiles, 2)
 		s.shoot("l")
 		report := s.reportWith(result, "l2")
 		s.do(report)
 		s.do(s.receipt("l", 2))
-		s.do(&SetFull{Reason: "n1"})
-		s.wait(lastPartsTime)
-		s.do(&FreeFiles{Bytes: 1 << 30})
+		s.do(&record.SetFull{Reason: "n1"})
+		s.wait(retention.LastPartsTime)
+		s.do(&record.FreeFiles{Bytes: 1 << 30})
 		s.wantFrames("l1 l2", "l2")
-		s.wantState(report.Task, Succeeded)
+		s.wantState(report.Task, record.Succeeded)
 	}
 }
 
 func TestReceiptsAreChecked(t *testing.T) {
-	s := newFilmScene(t, yieldingFiles, 1)
+	s := newFilmScene(t, since.YieldingFiles, 1)
 	s.shoot("l")
-	s.refused(s.receipt("l", 2), Invalid, "only 1 bundles")
+	s.refused(s.receipt("l", 2), record.Invalid, "only 1 bundles")
 	late := s.receipt("l", 1)
-	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
-	s.refused(late, NotFound, "no loop l")
+	s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
+	s.refused(late, record.NotFound, "no loop l")
 	s.open("l", 1)
 	s.shoot("l")
-	s.refused(late, NotFound, "no loop l")
+	s.refused(late, record.NotFound, "no loop l")
 
-	for role, may := range map[Role]bool{RoleRead: false, RoleRun: true} {
-		token := &Token{ID: "t", Grant: Grant{Role: role, Namespaces: allNames, Queues: allNames, Handlers: allNames}}
-		if r := s.state.permits(token, s.receipt("l", 1)); (r.Code == OK) != may {
+	for role, may := range map[record.Role]bool{record.RoleRead: false, record.RoleRun: true} {
+		token := &record.Token{ID: "t", Grant: record.Grant{Role: role, Namespaces: allNames, Queues: allNames, Handlers: allNames}}
+		if r := s.state.permits(token, s.receipt("l", 1)); (r.Code == record.OK) != may {
 			t.Errorf("the role %v gets %+v", role, r)
 		}
 	}
-	colleague := &Token{ID: "t", Grant: Grant{Role: RoleRun, Namespaces: []string{"of-*"}, Queues: allNames}}
-	if r := s.state.permits(colleague, s.receipt("l", 1)); r.Code != Denied {
+	colleague := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"of-*"}, Queues: allNames}}
+	if r := s.state.permits(colleague, s.receipt("l", 1)); r.Code != record.Denied {
 		t.Errorf("a token that cannot remove the loop gets %+v", r)
 	}
 }
 
 func TestFilesFromBeforeTheLevelGiveWay(t *testing.T) {
-	s := newFilmScene(t, yieldingFiles-1, 3)
+	s := newFilmScene(t, since.YieldingFiles-1, 3)
 	s.shoot("l", "l", "l")
-	s.refused(s.receipt("l", 3), Invalid, "feature level 11")
-	s.refused(&FreeFiles{Bytes: 1}, Invalid, "feature level 11")
+	s.refused(s.receipt("l", 3), record.Invalid, "feature level 11")
+	s.refused(&record.FreeFiles{Bytes: 1}, record.Invalid, "feature level 11")
 	if got := s.state.LoopsBySpace(nil, true, 9); !slices.Equal(got, []string{"l"}) {
 		t.Errorf("the loops are %q", got)
 	}
-	s.do(&RaiseLevel{yieldingFiles})
+	s.do(&record.RaiseLevel{Level: since.YieldingFiles})
 	s.do(s.receipt("l", 3))
-	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.do(&record.FreeFiles{Bytes: 1 << 30})
 	s.wantFrames("l1 l2 l3", "l3")
 }
 
 func TestRemovalOfALoopFreesItsFiles(t *testing.T) {
-	for level, want := range map[uint64]string{yieldingFiles - 1: "l2", yieldingFiles: ""} {
+	for level, want := range map[uint64]string{since.YieldingFiles - 1: "l2", since.YieldingFiles: ""} {
 		s := newFilmScene(t, level, 2)
 		s.shoot("l", "l")
-		s.do(&SetFull{Reason: "n1"})
-		s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+		s.do(&record.SetFull{Reason: "n1"})
+		s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
 		s.wait(1)
 		s.wantFrames("l1 l2", want)
 	}
 }
 
 func TestLastPartsWithFilesGoInPortions(t *testing.T) {
-	s := filmScene{newJournalScene(t, yieldingFiles, 1, len(trio))}
+	s := filmScene{newJournalScene(t, since.YieldingFiles, 1, len(trio))}
 	portion := s.smallPortion()
 	for _, name := range trio {
 		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, 2*portion)}, name))
 		s.wait(1)
 	}
-	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+	s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
 	if s.state.StepInfo("l", nil) == nil {
 		t.Error("one entry has removed all parts")
 	}
@@ -191,19 +194,19 @@ func TestLastPartsWithFilesGoInPortions(t *testing.T) {
 }
 
 func TestRemovalOfALoopLeavesItsPartsWithoutFiles(t *testing.T) {
-	s := newFilmScene(t, yieldingFiles, 1)
+	s := newFilmScene(t, since.YieldingFiles, 1)
 	report := s.reportWith(&api.Outcome{}, "")
 	s.do(report)
-	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
-	s.wantState(report.Task, Succeeded)
+	s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
+	s.wantState(report.Task, record.Succeeded)
 }
 
 func TestLoopsAreListedByTheirSpace(t *testing.T) {
 	keptBytes := func(s filmScene) uint64 {
 		list := s.state.LimitUsages()
-		return list[slices.IndexFunc(list, func(l LimitUsage) bool { return l.Name == "kept_bytes" })].Used
+		return list[slices.IndexFunc(list, func(l record.LimitUsage) bool { return l.Name == "kept_bytes" })].Used
 	}
-	s := newFilmScene(t, yieldingFiles, 21)
+	s := newFilmScene(t, since.YieldingFiles, 21)
 	for range 20 {
 		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, 1000)}, ""))
 	}
@@ -214,7 +217,7 @@ func TestLoopsAreListedByTheirSpace(t *testing.T) {
 	s.open("m", 1)
 	s.open("n", 9)
 	s.shoot("m", "n", "n")
-	limited := &Token{ID: "t", Grant: Grant{Role: RoleRead, Namespaces: []string{"c*", "of-n"}, Queues: allNames}}
+	limited := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRead, Namespaces: []string{"c*", "of-n"}, Queues: allNames}}
 	for want, got := range map[string][]string{
 		"n m l": s.state.LoopsBySpace(nil, false, 9),
 		"m l":   s.state.LoopsBySpace(nil, true, 9),

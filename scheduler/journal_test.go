@@ -11,25 +11,29 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-var wholeJournal = JournalQuery{Output: true, Series: true, Files: true}
+var wholeJournal = record.JournalQuery{Output: true, Series: true, Files: true}
 
 // newJournalScene starts the loop l of a method in the first namespaces of trio.
 func newJournalScene(t *testing.T, level, rounds uint64, namespaces int) *scene {
 	s := newSceneOfLevel(t, level)
 	has := append(slices.Clone(runsEverything), "level:10", "level:9")
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: has})
+	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: has})
 	s.do(uploadOf("program"))
-	s.do(&OpenStep{ID: "l", Group: trio[:namespaces], Rounds: rounds, Task: methodCall("", "", "T.Round", "program")})
+	s.do(&record.OpenStep{ID: "l", Group: trio[:namespaces], Rounds: rounds, Task: methodCall("", "", "T.Round", "program")})
 	return s
 }
 
 // reportWith returns the report of the next task, with an outcome, and with a bundle unless files is empty.
-func (s *scene) reportWith(o *api.Outcome, files string, receivers ...string) *Complete {
+func (s *scene) reportWith(o *api.Outcome, files string, receivers ...string) *record.Complete {
 	s.t.Helper()
 	c := s.logReport(s.heads()[0].ID, receivers...)
-	c.Delta = Delta{}
+	c.Delta = record.Delta{}
 	var err error
 	if c.Outcome, err = proto.Marshal(o); err != nil {
 		s.t.Fatal(err)
@@ -41,7 +45,7 @@ func (s *scene) reportWith(o *api.Outcome, files string, receivers ...string) *C
 	return c
 }
 
-func (s *scene) journal() *Journal {
+func (s *scene) journal() *record.Journal {
 	s.t.Helper()
 	s.reload()
 	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
@@ -50,7 +54,7 @@ func (s *scene) journal() *Journal {
 	return s.state.Journal("l", nil, wholeJournal)
 }
 
-func (s *scene) wantEntries(list []JournalEntry, want ...string) {
+func (s *scene) wantEntries(list []record.JournalEntry, want ...string) {
 	s.t.Helper()
 	var got []string
 	for _, e := range list {
@@ -63,7 +67,9 @@ func (s *scene) wantEntries(list []JournalEntry, want ...string) {
 
 func (s *scene) wantBundles(want ...string) {
 	s.t.Helper()
-	isSame := func(b *JournalBundle, text string) bool { return b.Files.Chunks[0] == chunk.HashOf([]byte(text)) }
+	isSame := func(b *record.JournalBundle, text string) bool {
+		return b.Files.Chunks[0] == chunk.HashOf([]byte(text))
+	}
 	if got := s.journal().Bundles; !slices.EqualFunc(got, want, isSame) {
 		s.t.Errorf("the %d bundles are not %q", len(got), want)
 	}
@@ -78,15 +84,15 @@ func (s *scene) journalRecords() (n int) {
 }
 
 func TestJournalHasOutputAndWarningsOfAllRounds(t *testing.T) {
-	s := newJournalScene(t, loopJournals, 2, 1)
+	s := newJournalScene(t, since.LoopJournals, 2, 1)
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("one"), StdoutCut: true, Discarded: "a.csv", Took: -1}, "", "outside"))
 	s.do(s.reportWith(&api.Outcome{Stderr: []byte("x\nwarning: odd\n"), Notice: "slow"}, ""))
 	disturbed := s.reportWith(&api.Outcome{Stdout: []byte("never")}, "")
-	disturbed.Status = Disturbed
+	disturbed.Status = record.Disturbed
 	s.do(disturbed)
-	s.wait(60 * second)
+	s.wait(60 * record.Second)
 	failure := s.reportWith(&api.Outcome{Stdout: []byte("last words"), Discarded: "b.csv", Notice: "slow", Value: []byte("1")}, "")
-	failure.Status = Permanent
+	failure.Status = record.Permanent
 	s.do(failure)
 
 	j := s.journal()
@@ -96,7 +102,7 @@ func TestJournalHasOutputAndWarningsOfAllRounds(t *testing.T) {
 		t.Errorf("a failed part has left the value %s", j.Value)
 	}
 
-	limited := &Token{ID: "web", Grant: Grant{Role: RoleRun, Namespaces: []string{"c*"}, Queues: allNames}}
+	limited := &record.Token{ID: "web", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: allNames}}
 	j = s.state.Journal("l", limited, wholeJournal)
 	s.wantEntries(j.Output, "1 c0 stdout one", "1 c0 cut", "2 c0 stdout last words")
 	s.wantEntries(j.Warnings, "1 c0 discarded a.csv")
@@ -108,34 +114,34 @@ func TestJournalHasOutputAndWarningsOfAllRounds(t *testing.T) {
 
 func TestJournalKeepsABoundedTail(t *testing.T) {
 	const rounds, size = 30, 100 << 10
-	s := newJournalScene(t, loopJournals, rounds, 1)
+	s := newJournalScene(t, since.LoopJournals, rounds, 1)
 	for i := range rounds {
 		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, size), Stderr: fmt.Appendln(nil, "warning: round", i)}, ""))
 	}
-	var got []JournalEntry
-	for j := s.journal(); len(j.Output) > 0; j = s.state.Journal("l", nil, JournalQuery{Output: true, FromEntry: j.NextEntry}) {
+	var got []record.JournalEntry
+	for j := s.journal(); len(j.Output) > 0; j = s.state.Journal("l", nil, record.JournalQuery{Output: true, FromEntry: j.NextEntry}) {
 		got = append(got, j.Output...)
 	}
-	if n := countKind(got, entryStdout); n != maxJournalOutput/size || got[len(got)-1].Round != rounds {
+	if n := loops.CountKind(got, record.EntryStdout); n != record.MaxJournalOutput/size || got[len(got)-1].Round != rounds {
 		t.Errorf("the tail has %d prints", n)
 	}
-	s.wantEntries(s.state.Journal("l", nil, JournalQuery{Output: true, LastEntries: 1}).Output, "30 c0 stderr warning: round 29")
-	s.wantEntries(s.journal().Warnings[maxWarningsOfKind-1:], "8 c0 printed warning: round 7", "9  more")
+	s.wantEntries(s.state.Journal("l", nil, record.JournalQuery{Output: true, LastEntries: 1}).Output, "30 c0 stderr warning: round 29")
+	s.wantEntries(s.journal().Warnings[record.MaxWarningsOfKind-1:], "8 c0 printed warning: round 7", "9  more")
 }
 
 func TestSeriesIsThinned(t *testing.T) {
-	s := newJournalScene(t, loopJournals, 1, 1)
-	j := s.state.steps.journals.of(s.state.steps.open["l"], s.state.Level)
+	s := newJournalScene(t, since.LoopJournals, 1, 1)
+	j := s.state.steps.Journals.Of(s.state.steps.Open["l"], s.state.Level)
 	for round := uint64(1); round <= 1_000_000; round++ {
-		j.addValue(round, fmt.Append(nil, round), "")
-		if round != maxPoints && round != maxPoints+1 {
+		j.AddValue(round, fmt.Append(nil, round), "")
+		if round != loops.MaxPoints && round != loops.MaxPoints+1 {
 			continue
 		}
-		if want := map[uint64]int{maxPoints: maxPoints, maxPoints + 1: maxPoints/2 + 1}[round]; s.journalRecords() != want {
+		if want := map[uint64]int{loops.MaxPoints: loops.MaxPoints, loops.MaxPoints + 1: loops.MaxPoints/2 + 1}[round]; s.journalRecords() != want {
 			t.Errorf("round %d has %d points, want %d", round, s.journalRecords(), want)
 		}
 	}
-	j.save()
+	j.Save()
 	v := s.journal()
 	for i, round := range v.SeriesRounds {
 		if (round%1024 != 1 && round != 1_000_000) || v.SeriesValues[i] != fmt.Sprint(round) {
@@ -148,7 +154,7 @@ func TestSeriesIsThinned(t *testing.T) {
 }
 
 func TestJournalHasTheValuesOfTheFirstNamespace(t *testing.T) {
-	s := newJournalScene(t, loopJournals, 4, 2)
+	s := newJournalScene(t, since.LoopJournals, 4, 2)
 	for _, x := range []struct {
 		outcome *api.Outcome
 		want    string
@@ -170,7 +176,7 @@ func TestJournalHasTheValuesOfTheFirstNamespace(t *testing.T) {
 }
 
 func TestFilesCountWithTheirRound(t *testing.T) {
-	s := newJournalScene(t, loopJournals, 3, 2)
+	s := newJournalScene(t, since.LoopJournals, 3, 2)
 	named := func(names string) *api.Outcome { return &api.Outcome{FileNames: []byte(names)} }
 	s.do(s.reportWith(named("state"), "c0 state 1"))
 	s.wantBundles()
@@ -188,31 +194,31 @@ func TestFilesCountWithTheirRound(t *testing.T) {
 }
 
 func TestOldestFilesMakeSpace(t *testing.T) {
-	s := newJournalScene(t, loopJournals, 1, 1)
-	j := s.state.steps.journals.of(s.state.steps.open["l"], s.state.Level)
+	s := newJournalScene(t, since.LoopJournals, 1, 1)
+	j := s.state.steps.Journals.Of(s.state.steps.Open["l"], s.state.Level)
 	for round, size := range []uint64{1 << 30, 2 << 30, 1 << 30, 1, 5 << 30} {
 		text := fmt.Sprint("round ", round+1)
 		s.do(uploadOf(text))
-		j.addBundle(&JournalBundle{Round: uint64(round + 1), Files: chunk.Manifest{Size: size, Chunks: manifestOf(text).Chunks}}, false)
-		j.storeBundles(uint64(round + 1))
-		j.save()
+		j.AddBundle(&record.JournalBundle{Round: uint64(round + 1), Files: chunk.Manifest{Size: size, Chunks: manifestOf(text).Chunks}}, false)
+		j.StoreBundles(uint64(round + 1))
+		j.Save()
 		v := s.state.Journal("l", nil, wholeJournal)
 		if want := []uint64{0, 0, 0, 1, 4}[round]; v.LostRound != want || v.Bundles[0].Round != want+1 || v.LacksFiles != (want > 0) {
 			t.Errorf("after round %d, the files of round %d are lost", round+1, v.LostRound)
 		}
 	}
-	if s.state.Journal("l", nil, JournalQuery{Files: true, FromBundle: 4}).LacksFiles {
+	if s.state.Journal("l", nil, record.JournalQuery{Files: true, FromBundle: 4}).LacksFiles {
 		t.Error("a client that has the earlier files lacks some")
 	}
 }
 
 func TestJournalForgetsDroppedRounds(t *testing.T) {
-	s := newJournalScene(t, loopJournals, 3, 2)
+	s := newJournalScene(t, since.LoopJournals, 3, 2)
 	s.do(s.reportWith(&api.Outcome{Value: []byte("1"), FileNames: []byte("a"), Notice: "first"}, "stored"))
 	s.do(s.reportWith(&api.Outcome{}, ""))
 	s.do(s.reportWith(&api.Outcome{Value: []byte("2"), FileNames: []byte("a"), Notice: "second", Stdout: []byte("two")}, "draft"))
-	s.state.steps.journalDropped(s.state.steps.open["l"], 1, s.state.Level)
-	s.state.steps.journalStored(s.state.steps.open["l"], 2, s.state.Level)
+	s.state.steps.JournalDropped(s.state.steps.Open["l"], 1, s.state.Level)
+	s.state.steps.JournalStored(s.state.steps.Open["l"], 2, s.state.Level)
 	s.wantBundles("stored")
 	j := s.journal()
 	s.wantEntries(j.Output, "2 c0 stdout two", "1  dropped")
@@ -229,7 +235,7 @@ func TestJournalFollowsStretches(t *testing.T) {
 		for len(s.heads()) > 0 && s.loop().RunningRound != round {
 			task := s.heads()[0]
 			c := s.run(task)
-			if task.isPart() && !s.state.DraftOf(task).Stores {
+			if task.IsPart() && !s.state.DraftOf(task).Stores {
 				c.Outcome = s.reportWith(&api.Outcome{Value: []byte(value), Notice: value}, "").Outcome
 			}
 			s.state.Step(c)
@@ -252,12 +258,12 @@ func TestJournalFollowsStretches(t *testing.T) {
 }
 
 func TestJournalNeedsTheLevel(t *testing.T) {
-	s := newJournalScene(t, loopJournals-1, 3, 1)
+	s := newJournalScene(t, since.LoopJournals-1, 3, 1)
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("one")}, "first"))
 	if n := s.journalRecords(); n > 0 {
 		t.Errorf("the earlier level has %d records", n)
 	}
-	s.do(&RaiseLevel{loopJournals})
+	s.do(&record.RaiseLevel{Level: since.LoopJournals})
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("two")}, "second"))
 	s.wantBundles("second")
 	s.wantEntries(s.journal().Output, "2 c0 stdout two")
@@ -267,9 +273,9 @@ func TestJournalNeedsTheLevel(t *testing.T) {
 }
 
 func TestJournalEnds(t *testing.T) {
-	const rounds = sweptRecords/2 + 10
+	const rounds = loops.SweptRecords/2 + 10
 	finished := func() *scene {
-		s := newJournalScene(t, loopJournals, rounds, 1)
+		s := newJournalScene(t, since.LoopJournals, rounds, 1)
 		for i := range rounds {
 			files := map[int]string{0: "first"}[i]
 			s.do(s.reportWith(&api.Outcome{Stdout: []byte("x"), Value: []byte("1"), FileNames: []byte("a"), Notice: "n"}, files))
@@ -283,24 +289,24 @@ func TestJournalEnds(t *testing.T) {
 		}
 		s.wait(1)
 		s.wantBundles()
-		if n := s.journalRecords(); n != wantRecords || s.state.blobs.files.references(valueID(manifestOf("first"))) > 0 {
+		if n := s.journalRecords(); n != wantRecords || s.state.blobs.Files.References(blobs.ValueID(manifestOf("first"))) > 0 {
 			t.Errorf("%d records remain, want %d and no files", n, wantRecords)
 		}
 	}
 
 	s := finished()
-	s.wait(Retention - 1)
+	s.wait(record.Retention - 1)
 	s.wantBundles("first")
 	s.wait(1)
 	s.state.Step(uploadOf("program"))
-	more := &OpenStep{ID: "l", Group: trio[:1], Rounds: rounds + 2, Task: methodCall("", "", "T.Round", "program")}
+	more := &record.OpenStep{ID: "l", Group: trio[:1], Rounds: rounds + 2, Task: methodCall("", "", "T.Round", "program")}
 	s.do(more) // while a part of the old journal exists
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("new")}, ""))
 	sweep(s, 2)
 	s.wantEntries(s.journal().Output, fmt.Sprint(rounds+1, " c0 stdout new"))
 
 	s = finished()
-	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+	s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
 	s.wait(1)
 	s.do(more)
 	sweep(s, 0)

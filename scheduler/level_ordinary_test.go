@@ -5,6 +5,9 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // A new rule can break the use that was right before it. This file has such uses, which must work
@@ -12,7 +15,7 @@ import (
 
 // atEachLevel runs a test at all levels that have loops.
 func atEachLevel(t *testing.T, test func(t *testing.T, level uint64)) {
-	for level := uint64(recordedSteps); level <= NewestLevel; level++ {
+	for level := uint64(since.RecordedSteps); level <= record.NewestLevel; level++ {
 		t.Run(fmt.Sprint(level), func(t *testing.T) { test(t, level) })
 	}
 }
@@ -20,11 +23,11 @@ func atEachLevel(t *testing.T, test func(t *testing.T, level uint64)) {
 func TestPriorityOfAJobReachesItsTasks(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		l := newLab(t, level, 1)
-		l.do(&Submit{ID: "first", Kind: Run})
-		l.do(&Submit{ID: "earlier", Kind: Run, Priority: 2})
-		l.do(&OpenJob{ID: "a", Fold: "sum"})
+		l.do(&record.Submit{ID: "first", Kind: record.Run})
+		l.do(&record.Submit{ID: "earlier", Kind: record.Run, Priority: 2})
+		l.do(&record.OpenJob{ID: "a", Fold: "sum"})
 		for _, id := range []string{"a.0", "a.1"} {
-			l.do(&Submit{ID: id, Job: "a", Kind: Run, Priority: 3})
+			l.do(&record.Submit{ID: id, Job: "a", Kind: record.Run, Priority: 3})
 		}
 		l.expectStarts("first a.0 a.1 a.0/fold a.1/fold earlier")
 		for _, id := range []string{"a.0", "a.1", "a.0/fold", "a.1/fold"} {
@@ -38,11 +41,11 @@ func TestPriorityOfAJobReachesItsTasks(t *testing.T) {
 func TestFoldWaitsBehindEarlierTasks(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		l := newLab(t, level, 1)
-		l.do(&OpenJob{ID: "a", Fold: "sum"})
-		l.do(&Submit{ID: "a.0", Job: "a", Kind: Run})
-		l.do(&Submit{ID: "earlier", Kind: Run})
-		l.do(l.report("a.0", Success))
-		l.do(&Submit{ID: "later", Kind: Run})
+		l.do(&record.OpenJob{ID: "a", Fold: "sum"})
+		l.do(&record.Submit{ID: "a.0", Job: "a", Kind: record.Run})
+		l.do(&record.Submit{ID: "earlier", Kind: record.Run})
+		l.do(l.report("a.0", record.Success))
+		l.do(&record.Submit{ID: "later", Kind: record.Run})
 		l.expectStarts("earlier a.0/fold later")
 	})
 }
@@ -51,10 +54,10 @@ func TestFoldedResultsExpire(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		s := newSceneOfLevel(t, level)
 		s.submitA("j")
-		s.end("a", Success)
-		s.end("a/fold", Success)
-		s.do(&SealJob{ID: "j", Total: 1})
-		s.wait(2 * neededExtension)
+		s.end("a", record.Success)
+		s.end("a/fold", record.Success)
+		s.do(&record.SealJob{ID: "j", Total: 1})
+		s.wait(2 * retention.NeededExtension)
 		if s.state.Task("a") != nil {
 			t.Error("the task stays although its results are folded")
 		}
@@ -81,22 +84,22 @@ func TestLoopWaitsForAWaveThatHasTasks(t *testing.T) {
 		s.do(s.logReport(part, "c0", "c1"))
 		s.runRound()
 		s.do(s.logReport(part+"/0", "c2"))
-		s.wantState(part+"/0/0", Queued)
+		s.wantState(part+"/0/0", record.Queued)
 		s.do(s.logReport(part + "/1"))
-		s.wantState(part+"/0/0", Running)
+		s.wantState(part+"/0/0", record.Running)
 	})
 }
 
 func TestUndoRemovesTheMessagesOfItsGroup(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		s := newSceneOfLevel(t, level)
-		s.do(&OpenStep{ID: "a", Group: trio[:2]})
+		s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 		s.part("a", 0)
 		s.do(s.logReport("a-0", "c1", "bank")) // c1 never gets its part
-		s.end("a-0/1", Permanent)
-		s.do(&ChangeStep{ID: "a", Change: UndoStep})
-		s.refused(&Retry{ID: "a-0/0"}, NotFound, "")
-		s.refused(&Retry{ID: "a-0/1"}, NotFound, "")
+		s.end("a-0/1", record.Permanent)
+		s.do(&record.ChangeStep{ID: "a", Change: record.UndoStep})
+		s.refused(&record.Retry{ID: "a-0/0"}, record.NotFound, "")
+		s.refused(&record.Retry{ID: "a-0/1"}, record.NotFound, "")
 	})
 }
 
@@ -107,14 +110,14 @@ func (s *scene) failMessage() string {
 	part := s.state.Head("c0").ID
 	s.do(s.logReport(part, "c1"))
 	s.runRound()
-	s.end(part+"/0", Failure)
+	s.end(part+"/0", record.Failure)
 	return part + "/0"
 }
 
 func TestLoopLendsNoRetriesThatItLacks(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		s := newSceneOfLevel(t, level)
-		s.wantState(s.failMessage(), Failed)
+		s.wantState(s.failMessage(), record.Failed)
 	})
 }
 
@@ -123,7 +126,7 @@ func TestResumedMessageGetsTheResourcesOfItsLoop(t *testing.T) {
 		s := newSceneOfLevel(t, level)
 		message := s.failMessage()
 		resumption := loopOf(1, true)
-		resumption.Task.Options = &TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{CPUs: 2}}}
+		resumption.Task.Options = &record.TaskOptions{Requires: &record.Requirements{Amounts: resources.Amounts{CPUs: 2}}}
 		s.do(resumption)
 		if got := s.state.Task(message).Requirements(); got == nil || got.CPUs != 2 {
 			t.Errorf("the message requires %+v, want 2 CPUs", got)
@@ -134,10 +137,10 @@ func TestResumedMessageGetsTheResourcesOfItsLoop(t *testing.T) {
 func TestRepliesOfALoopStartInTheirOrder(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		s, part := newBankWithLoop(t)
-		s.state.Step(&RaiseLevel{level})
-		c := Complete{Status: Success}
-		c.ask(part+"/1", "acct-1", "acct-2")
-		c.ask(part+"/2", "acct-1", "acct-3")
+		s.state.Step(&record.RaiseLevel{Level: level})
+		c := record.Complete{Status: record.Success}
+		ask(&c, part+"/1", "acct-1", "acct-2")
+		ask(&c, part+"/2", "acct-1", "acct-3")
 		s.report(part, c)
 		s.send(part + "/2")
 		s.send(part + "/1")

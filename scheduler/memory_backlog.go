@@ -1,9 +1,15 @@
 package scheduler
 
 import (
+	"cmp"
+	"fmt"
+	"math"
 	"slices"
 
+	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // One dead worker can fill the account with its tasks. If the farm then refused all work, that
@@ -29,35 +35,35 @@ const (
 // account far above its limit. At twice the limit, all backlogs are large. Wanted failures do not
 // count for that, because only further work removes them: a deployment with a fix, and retries.
 func (s *State) share() uint64 {
-	limit := s.memory.limit.Bytes
-	if s.memoryOfWork()-s.retention.kept.wantedMemory >= 2*limit {
+	limit := s.memory.Limit.Bytes
+	if s.memoryOfWork()-s.retention.Kept.WantedMemory >= 2*limit {
 		return 0
 	}
-	return limit / allowancePart / uint64(max(s.memory.backlogs.number, leastShares))
+	return limit / allowancePart / uint64(max(s.memory.Backlogs.Number, leastShares))
 }
 
 // isFarAboveLimit reports whether the account has passed its reserve by as much again.
 func (s *State) isFarAboveLimit() bool {
-	limit := s.memory.limit.Bytes
+	limit := s.memory.Limit.Bytes
 	return s.memoryOfWork() >= limit+2*(limit/reservePart)
 }
 
 // spareIn returns the bytes that a backlog or stock can still take in a full account.
-func (s *State) spareIn(id backlogID) uint64 {
-	share, stock := s.share(), s.memory.limit.Bytes/stockPart
+func (s *State) spareIn(id record.BacklogID) uint64 {
+	share, stock := s.share(), s.memory.Limit.Bytes/stockPart
 	if s.isFarAboveLimit() {
 		stock = share
 	}
-	switch id.stock {
-	case namespaceStock:
-		return bytesBelow(stock, s.namespaces.footprint())
-	case failureStock:
-		return bytesBelow(stock, s.retention.kept.wantedMemory)
+	switch id.Stock {
+	case record.NamespaceStock:
+		return bytesBelow(stock, s.namespaces.Footprint())
+	case record.FailureStock:
+		return bytesBelow(stock, s.retention.Kept.WantedMemory)
 	}
-	spare := bytesBelow(share, s.memory.backlogs.get(id).bytes)
-	all := s.memory.backlogs.get(backlogID{owner: id.owner, depth: allDepths})
-	if due := all.bytes - all.sleeping; id.owner.delayed && due < share {
-		spare = max(spare, bytesBelow(stock, all.bytes))
+	spare := bytesBelow(share, s.memory.Backlogs.Get(id).Bytes)
+	all := s.memory.Backlogs.Get(record.BacklogID{Owner: id.Owner, Depth: record.AllDepths})
+	if due := all.Bytes - all.Sleeping; id.Owner.Delayed && due < share {
+		spare = max(spare, bytesBelow(stock, all.Bytes))
 	}
 	return spare
 }
@@ -65,68 +71,49 @@ func (s *State) spareIn(id backlogID) uint64 {
 func bytesBelow(limit, used uint64) uint64 { return limit - min(used, limit) }
 
 // addsToBacklog reports whether a submission that needs memory must wait for it.
-func (s *State) addsToBacklog(c *Submit) bool {
-	return s.Level < ownBacklogs || s.joinsLargeBacklog(s.deployments.sketch(c, nil, s.moment()))
+func (s *State) addsToBacklog(c *record.Submit) bool {
+	return s.Level < since.OwnBacklogs || s.joinsLargeBacklog(s.deployments.Sketch(c, nil, s.moment()))
 }
 
 // retryAddsToBacklog is addsToBacklog for a finished task that would run again.
 func (s *State) retryAddsToBacklog(id string) bool {
-	return s.Level < ownBacklogs || s.joinsLargeBacklog(s.sketchOfRetry(id))
+	return s.Level < since.OwnBacklogs || s.joinsLargeBacklog(s.sketchOfRetry(id))
 }
 
 // exceedsShare is addsToBacklog for a new job or step. All jobs are one backlog, and so are all steps.
-func (s *State) exceedsShare(used uint64) bool { return s.Level < ownBacklogs || used >= s.share() }
+func (s *State) exceedsShare(used uint64) bool {
+	return s.Level < since.OwnBacklogs || used >= s.share()
+}
 
 // joinsLargeBacklog reports whether a sketched task would add to a large backlog or stock.
-func (s *State) joinsLargeBacklog(t *TaskRecord) bool {
-	if s.Level < ownStocks {
+func (s *State) joinsLargeBacklog(t *record.Task) bool {
+	if s.Level < since.OwnStocks {
 		return s.joinedBacklog(t, false)
 	}
 	_, isLarge := s.largeBacklogOf(t, nil)
 	return isLarge
 }
 
-// sketch returns the fields of a submission's task that decide about its backlog. parent can be nil.
-func (l *deploymentList) sketch(c *Submit, parent *TaskRecord, at moment) *TaskRecord {
-	t := &TaskRecord{Namespace: c.Namespace, Job: c.Job, Kind: c.Kind}
-	if c.Options != nil {
-		t.Options = c.Options.clone()
-		t.Options.deployment = l.deploymentFor(c)
-	}
-	if c.Delay > 0 || t.timing().At > at.today {
-		t.NotBefore = at.now + 1
-	}
-	if parent != nil {
-		t.Depth = c.depthOf(parent, at)
-	}
-	return t
-}
-
 // sketchOfRetry is sketch for a finished task that would run again.
-func (s *State) sketchOfRetry(id string) *TaskRecord {
+func (s *State) sketchOfRetry(id string) *record.Task {
 	t := s.Task(id) // a copy
-	t.NotBefore = t.startOfRetry(s.moment())
-	if t.callsMethod() {
-		t.Options.deployment = s.DeploymentOf(t.Namespace)
+	t.NotBefore = t.StartOfRetry(s.moment())
+	if t.CallsMethod() {
+		t.Options.Deployment = s.DeploymentOf(t.Namespace)
 	}
 	return t
-}
-
-// backlogOf returns the backlog that a task has or would join.
-func (m *memoryAccount) backlogOf(t *TaskRecord) backlogID {
-	return backlogID{owner: m.backlogs.keyOf(t), depth: min(t.Depth, deepestBacklog)}
 }
 
 // largeBacklogOf returns the large backlog or stock to which a new task would add. parent can be nil.
-func (s *State) largeBacklogOf(t, parent *TaskRecord) (id backlogID, found bool) {
-	id = backlogID{stock: namespaceStock}
-	if s.spareIn(id) == 0 && slices.ContainsFunc(t.placeNames(), s.namespaces.lacks) {
+func (s *State) largeBacklogOf(t, parent *record.Task) (id record.BacklogID, found bool) {
+	id = record.BacklogID{Stock: record.NamespaceStock}
+	if s.spareIn(id) == 0 && slices.ContainsFunc(t.PlaceNames(), s.namespaces.Lacks) {
 		return id, true
 	}
-	id = s.memory.backlogOf(t)
-	followsTimer := parent != nil && parent.startsLate()
-	if t.startsLate() && !followsTimer { // a new series will reach all depths, and nothing stops it then
-		id.depth = allDepths
+	id = s.memory.BacklogOf(t)
+	followsTimer := parent != nil && parent.StartsLate()
+	if t.StartsLate() && !followsTimer { // a new series will reach all depths, and nothing stops it then
+		id.Depth = record.AllDepths
 	}
 	return id, s.spareIn(id) == 0 && !s.passesBacklog(t)
 }
@@ -136,26 +123,26 @@ func (s *State) largeBacklogOf(t, parent *TaskRecord) (id backlogID, found bool)
 //
 // In an outage each task starts at once, and joins the backlog afterwards. So does a blocked task,
 // but many of these are normal, and the new task may be the one that wakes them.
-func (s *State) passesBacklog(t *TaskRecord) bool {
-	b := s.memory.backlogs.get(s.memory.backlogOf(t))
-	growsAfterStart := b.returned >= s.share() || b.blocked >= s.memory.limit.Bytes/reservePart
+func (s *State) passesBacklog(t *record.Task) bool {
+	b := s.memory.Backlogs.Get(s.memory.BacklogOf(t))
+	growsAfterStart := b.Returned >= s.share() || b.Blocked >= s.memory.Limit.Bytes/reservePart
 	return !growsAfterStart && s.canStartNow(t) && !s.isFarAboveLimit()
 }
 
 // canStartNow reports whether a new task would wait for at most a few others.
-func (s *State) canStartNow(t *TaskRecord) bool {
+func (s *State) canStartNow(t *record.Task) bool {
 	isCrowded := func(name string) bool {
-		n := s.namespaces.get(name)
-		return n != nil && len(n.tasks)-n.running+len(s.latecomers.byLine[name]) >= shortLine
+		n := s.namespaces.Get(name)
+		return n != nil && len(n.Tasks)-n.Running+len(s.latecomers.ByLine[name]) >= shortLine
 	}
-	if t.NotBefore != 0 || len(t.timing().After) > 0 || slices.ContainsFunc(t.placeNames(), isCrowded) {
+	if t.NotBefore != 0 || len(t.Timing().After) > 0 || slices.ContainsFunc(t.PlaceNames(), isCrowded) {
 		return false
 	}
-	d := placement.Demand{Queue: t.Options.queue(), Needs: t.Needs(), JobLimit: placement.JobLimit{Job: t.Job}}
+	d := placement.Demand{Queue: t.Options.QueueName(), Needs: t.Needs(), JobLimit: placement.JobLimit{Job: t.Job}}
 	if t.Options != nil {
 		d.Key = t.Options.Key
 	}
-	return t.Kind != Run || s.placement.Flows(d, min(fewCandidates, int(s.share()/taskMemory)+1))
+	return t.Kind != record.Run || s.placement.Flows(d, min(fewCandidates, int(s.share()/record.TaskMemory)+1))
 }
 
 // largeBacklogOfReport returns a large backlog or stock that the success of a task would enlarge.
@@ -163,32 +150,32 @@ func (s *State) canStartNow(t *TaskRecord) bool {
 // The end of the task pays for one subtask. That is its successor in a series, such as the next
 // tick of a timer. A task that leaves a backlog of two shares pays for any subtask, so that a
 // pipeline can drain. With one share, clients would keep filling the pipeline.
-func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespaces int) (id backlogID, found bool) {
-	var large []backlogID
-	if stock := (backlogID{stock: namespaceStock}); s.spareIn(stock) == 0 {
-		large = slices.Repeat([]backlogID{stock}, namespaces)
+func (s *State) largeBacklogOfReport(t *record.Task, children []*record.Submit, namespaces int) (id record.BacklogID, found bool) {
+	var large []record.BacklogID
+	if stock := (record.BacklogID{Stock: record.NamespaceStock}); s.spareIn(stock) == 0 {
+		large = slices.Repeat([]record.BacklogID{stock}, namespaces)
 	}
-	own, hasSuccessor := s.memory.backlogOf(t), false
-	failures := backlogID{stock: failureStock}
-	isRepair := t.timing().retryID != nil // somebody has retried it
+	own, hasSuccessor := s.memory.BacklogOf(t), false
+	failures := record.BacklogID{Stock: record.FailureStock}
+	isRepair := t.Timing().RetryID != nil // somebody has retried it
 	for _, c := range children {
-		child := s.deployments.sketch(c, t, s.moment())
-		next := s.memory.backlogOf(child)
-		continuesTimer := own.owner.delayed && next.owner == own.owner
+		child := s.deployments.Sketch(c, t, s.moment())
+		next := s.memory.BacklogOf(child)
+		continuesTimer := own.Owner.Delayed && next.Owner == own.Owner
 		id, isLarge := s.largeBacklogOf(child, t)
-		refillsBacklog := isLarge && (next == own || s.resumesTimer(next.owner, t))
+		refillsBacklog := isLarge && (next == own || s.resumesTimer(next.Owner, t))
 		switch {
 		case !hasSuccessor && (continuesTimer || refillsBacklog):
 			hasSuccessor = true
 		case isLarge:
 			large = append(large, id)
-		case c.tie != nil && !isRepair && s.spareIn(failures) == 0:
+		case c.Tie != nil && !isRepair && s.spareIn(failures) == 0:
 			large = append(large, failures)
 		}
 	}
-	paysForAny := !hasSuccessor && s.memory.backlogs.get(own).bytes >= 2*s.share()
+	paysForAny := !hasSuccessor && s.memory.Backlogs.Get(own).Bytes >= 2*s.share()
 	if len(large) == 0 || (len(large) == 1 && paysForAny) {
-		return backlogID{}, false
+		return record.BacklogID{}, false
 	}
 	return large[0], true
 }
@@ -196,29 +183,164 @@ func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespac
 // resumesTimer reports whether a subtask takes the place of a timer among its ancestors. For example,
 // a timer asks another object, and the reply sets the next timer. Several descendants can claim that
 // place, so the rule ends far above the limit.
-func (s *State) resumesTimer(next ownerKey, parent *TaskRecord) bool {
-	if !next.delayed || s.isFarAboveLimit() {
+func (s *State) resumesTimer(next record.OwnerKey, parent *record.Task) bool {
+	if !next.Delayed || s.isFarAboveLimit() {
 		return false
 	}
-	timer := s.tasks.lastTimerOf(parent)
+	timer := s.tasks.LastTimerOf(parent)
 	if timer == nil {
 		return false
 	}
-	owner := s.memory.backlogOf(timer).owner
-	if d := s.DeploymentOf(timer.Namespace); d != nil && timer.callsMethod() { // a finished call has none
-		owner.deployment = d.Pattern
+	owner := s.memory.BacklogOf(timer).Owner
+	if d := s.DeploymentOf(timer.Namespace); d != nil && timer.CallsMethod() { // a finished call has none
+		owner.Deployment = d.Pattern
 	}
 	return owner == next
 }
 
-// lastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have links without a delay: a
-// message, or a start time that has passed.
-func (l taskTable) lastTimerOf(t *TaskRecord) *TaskRecord {
-	for range deepestBacklog + 1 {
-		if t == nil || t.startsLate() {
-			return t
-		}
-		t = l.find(t.Parent)
+// LargestBacklog describes the largest part of the account of memory for people.
+func (s *State) LargestBacklog() string { return s.describeLargest(s.memory.Backlogs.Largest()) }
+
+func (s *State) describeLargest(o *record.BacklogOwner) string {
+	sum, kept := o.ByDepth[record.AllDepths], &s.retention.Kept
+	switch max(sum.Bytes, s.namespaces.Footprint(), s.memoryOfJobs(), kept.WantedMemory) {
+	case s.namespaces.Footprint():
+		return fmt.Sprintf("%d namespaces", s.namespaces.Count())
+	case s.memoryOfJobs():
+		return fmt.Sprintf("%d open jobs", len(s.jobs.Open))
+	case kept.WantedMemory:
+		return fmt.Sprintf("%d finished tasks that objects still want", kept.Wanted.Count)
 	}
-	return nil
+	return o.Key.Describe(sum.Tasks)
+}
+
+// blameBacklog returns the clause of a refusal that names the largest backlog. It is empty if the
+// token may not know its names.
+func (s *State) blameBacklog(token string) string {
+	if s.Level < since.OwnBacklogs {
+		return ""
+	}
+	largest := s.memory.Backlogs.Largest()
+	if token != "" && !s.Token(token).SeesBacklog(largest.Key) {
+		return ""
+	}
+	return ", and the largest backlog has " + s.describeLargest(largest)
+}
+
+// Beyond the reserve, the farm discards an attempt that would enlarge a large backlog. Its task
+// then waits as in a backoff, and so do the tasks behind it in its namespace.
+//
+// Each further attempt repeats what a handler does outside farm, so the task must not poll for
+// memory. It records which backlog has stopped it, and how many bytes it needs. Once a second, the
+// state ends as many waits as the free bytes allow, the oldest first. For example, 1,000 deposits
+// wait with one receipt each. If the mail worker returns and sends ten mails, about ten deposits
+// run again. If an operator cancels the mails, all of them do, one portion each second.
+//
+// The wait also has a time limit, because the next attempt may need less memory, for example after
+// a new deployment. Below the level OwnStocks, only that limit ends it.
+
+const (
+	firstMemoryWait = 10 * record.Second // it doubles with each attempt
+	memoryDoublings = 8
+	memoryReview    = record.Second // time between two searches for waits that can end
+)
+
+// waitOfReport returns nil unless a successful report adds too much to take effect now.
+func (s *State) waitOfReport(t *record.Task, c *record.Complete, children []*record.Submit) *record.MemoryWait {
+	if wait := s.retention.WaitForRepairs(t, children); wait != nil || !s.reserveIsUsed() {
+		return wait
+	}
+	namespaces := 0
+	if c.Access != nil {
+		for i := range c.Access.Writes {
+			if w := &c.Access.Writes[i]; !w.OnlyDrops() && s.namespaces.Lacks(w.Namespace) {
+				namespaces++
+			}
+		}
+	}
+	var id record.BacklogID
+	var mustWait bool
+	if s.Level < since.OwnStocks {
+		mustWait = s.outgrewMemory(t, children, namespaces)
+	} else {
+		id, mustWait = s.largeBacklogOfReport(t, s.retention.WithoutMovedTimers(t, children), namespaces)
+	}
+	if !mustWait || s.steps.TakesDespiteMemory(t, s.memoryOfWork(), s.memory.Limit.Bytes, s.Level) {
+		return nil
+	}
+	bytes := namespaces * record.NamespaceMemory
+	for _, child := range children {
+		bytes += s.deployments.Sketch(child, t, s.moment()).Footprint() + min(len(child.Body), record.SeparateBodyBytes)
+	}
+	return &record.MemoryWait{Backlog: new(id), Bytes: uint64(bytes)}
+}
+
+// awaitMemory ends an attempt without effect, and lets its task try again later. That uses no retry.
+func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
+	s.blocked.DropCondition(t)
+	s.revokeFollowers(t)
+	if s.endIfCancelling(t) {
+		return
+	}
+	if wait.AwaitsRepairs() {
+		t.AddCause("returned: " + record.LackOfRepairs)
+	} else {
+		cause := fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.Limit.Node)
+		t.AddCause(cause + s.blameBacklog(t.By))
+	}
+	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
+	if s.Level >= since.OwnStocks {
+		t.MemoryWait = wait
+		s.memory.Waits.Add(t)
+	}
+	if s.Level >= since.NamedDiscards && s.steps.HasDraft(t) { // the draft goes with the holder's copy
+		s.steps.LoseStretch(s.steps.StretchOf(t), "the farm's memory was too full for the messages of namespace "+t.Namespace, s.Clock)
+	}
+	t.Ready = s.Clock
+	s.requeueWithSuccessors(t)
+	if n := s.namespaces.Get(t.Home()); n != nil { // the holder's copy has the change
+		s.revokeNamespace(n)
+	}
+}
+
+// freeFor returns the bytes that reports can now add to a backlog.
+func (s *State) freeFor(id record.BacklogID) uint64 {
+	limit := s.memory.Limit.Bytes
+	if id.Stock == record.LastingStock && s.retention.IsFull(id.Owner.Work) {
+		return 0
+	}
+	if id.Stock == record.LastingStock || limit == 0 {
+		return math.MaxUint64
+	}
+	return max(bytesBelow(limit+limit/reservePart, s.memoryOfWork()), s.spareIn(id))
+}
+
+// nextMemoryReview returns the time at which endMemoryWaits has work, or 0.
+func (s *State) nextMemoryReview() int64 {
+	if !slices.ContainsFunc(s.memory.Waits, func(l *active.MemoryLine) bool { return s.freeFor(l.Backlog) > 0 }) {
+		return 0
+	}
+	return (s.Clock/memoryReview + 1) * memoryReview
+}
+
+// endMemoryWaits lets tasks run again whose reports would now fit. It acts in the first entry of
+// each second. previous is the time of the entry before.
+func (s *State) endMemoryWaits(previous int64) {
+	if previous/memoryReview == s.Clock/memoryReview {
+		return
+	}
+	lines := slices.Clone(s.memory.Waits)
+	slices.SortFunc(lines, func(a, b *active.MemoryLine) int { return cmp.Compare(a.Tasks[0].Task.Order, b.Tasks[0].Task.Order) })
+	for _, l := range lines {
+		for free := s.freeFor(l.Backlog); free > 0 && len(l.Tasks) > 0 && s.mayDo(record.Releasing); {
+			t := l.Tasks[0].Task
+			free = bytesBelow(free, t.MemoryWait.Bytes)
+			s.entry.Spend(record.Releasing, t)
+			s.memory.Waits.Remove(t)
+			s.touch(t)
+			if t.InBackoff(s.due()) {
+				s.endBackoff(t)
+			}
+		}
+	}
 }

@@ -5,36 +5,39 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // checkBacklogs compares the backlogs and the waits for memory with a count from the beginning.
 func checkBacklogs(s *State) error {
-	want, got := map[backlogID]backlog{}, map[backlogID]backlog{}
+	want, got := map[record.BacklogID]record.Backlog{}, map[record.BacklogID]record.Backlog{}
 	waits := 0
-	for _, t := range s.tasks.byID {
-		own := s.memory.backlogOf(t)
-		for _, id := range []backlogID{own, {owner: own.owner, depth: allDepths}} {
+	for _, t := range s.tasks.ByID {
+		own := s.memory.BacklogOf(t)
+		for _, id := range []record.BacklogID{own, {Owner: own.Owner, Depth: record.AllDepths}} {
 			b := want[id]
-			b.add(1, uint64(t.footprint()), t.backlogPart())
+			b.Add(1, uint64(t.Footprint()), t.BacklogPart())
 			want[id] = b
 		}
-		if t.hasMemoryWait() && t.State == Queued {
+		if t.HasMemoryWait() && t.State == record.Queued {
 			waits++
 		}
 	}
-	list := &s.memory.backlogs
-	for key, o := range list.byKey {
-		for depth, b := range o.byDepth {
-			if b != (backlog{}) {
-				got[backlogID{owner: key, depth: uint32(depth)}] = b
+	list := &s.memory.Backlogs
+	for key, o := range list.ByKey {
+		for depth, b := range o.ByDepth {
+			if b != (record.Backlog{}) {
+				got[record.BacklogID{Owner: key, Depth: uint32(depth)}] = b
 			}
 		}
 	}
-	if !maps.Equal(got, want) || list.number != len(want)-len(list.byKey) {
-		return fmt.Errorf("the %d backlogs are %v, want %v", list.number, got, want)
+	if !maps.Equal(got, want) || list.Number != len(want)-len(list.ByKey) {
+		return fmt.Errorf("the %d backlogs are %v, want %v", list.Number, got, want)
 	}
-	for _, l := range s.memory.waits {
-		waits -= len(l.tasks)
+	for _, l := range s.memory.Waits {
+		waits -= len(l.Tasks)
 	}
 	if waits != 0 {
 		return fmt.Errorf("the lines for memory lack %d tasks", waits)
@@ -44,50 +47,52 @@ func checkBacklogs(s *State) error {
 
 const shopMemory = 1 << 20
 
-func handlerTask(id, handler string) *Submit {
-	return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: []string{NeedHandler + handler}}}
+func handlerTask(id, handler string) *record.Submit {
+	return &record.Submit{ID: id, Kind: record.Run, Options: &record.TaskOptions{Needs: []string{record.NeedHandler + handler}}}
 }
 
 // fillWith submits copies of a task until the farm refuses one, and returns that refusal.
-func (f smallFarm) fillWith(c *Submit) Result {
+func (f smallFarm) fillWith(c *record.Submit) record.Result {
 	for {
 		c.ID = fmt.Sprint("fill", f.state.Order)
-		if r := f.state.Step(c); r.Code != OK {
+		if r := f.state.Step(c); r.Code != record.OK {
 			return r
 		}
 	}
 }
 
 // useReserve lowers the limit of a full farm, so that it is more than a quarter above it.
-func (f smallFarm) useReserve() { f.must(&SetMemory{Bytes: f.state.Memory().Used * 3 / 4, Node: "n1"}) }
+func (f smallFarm) useReserve() {
+	f.must(&record.SetMemory{Bytes: f.state.Memory().Used * 3 / 4, Node: "n1"})
+}
 
 func TestOnlyTheBacklogIsRefused(t *testing.T) {
 	for name, x := range map[string]struct {
-		backlog, other *Submit
+		backlog, other *record.Submit
 		named          string
 	}{
 		"handler":   {handlerTask("", "mail"), handlerTask("", "pay"), "tasks of handler mail in queue default"},
-		"queue":     {&Submit{Options: &TaskOptions{Queue: "batch"}}, &Submit{}, "tasks of cells in queue batch"},
-		"timers":    {&Submit{Namespace: "a", Delay: crowdTime}, &Submit{Namespace: "a"}, "delayed tasks of cells"},
-		"namespace": {&Submit{Namespace: "stuck"}, &Submit{Namespace: "b"}, "tasks of cells"},
-		"label":     {&Submit{Options: &TaskOptions{Needs: []string{"label:gpu=1"}}}, &Submit{}, "tasks of cells"},
-		"key": {&Submit{Options: &TaskOptions{Queue: "keyed", Key: "a"}}, &Submit{Options: &TaskOptions{Queue: "keyed", Key: "b"}},
+		"queue":     {&record.Submit{Options: &record.TaskOptions{Queue: "batch"}}, &record.Submit{}, "tasks of cells in queue batch"},
+		"timers":    {&record.Submit{Namespace: "a", Delay: crowdTime}, &record.Submit{Namespace: "a"}, "delayed tasks of cells"},
+		"namespace": {&record.Submit{Namespace: "stuck"}, &record.Submit{Namespace: "b"}, "tasks of cells"},
+		"label":     {&record.Submit{Options: &record.TaskOptions{Needs: []string{"label:gpu=1"}}}, &record.Submit{}, "tasks of cells"},
+		"key": {&record.Submit{Options: &record.TaskOptions{Queue: "keyed", Key: "a"}}, &record.Submit{Options: &record.TaskOptions{Queue: "keyed", Key: "b"}},
 			"in queue keyed"},
 	} {
-		for level, want := range map[uint64]Code{ownBacklogs - 1: Limit, ownBacklogs: OK} {
+		for level, want := range map[uint64]record.Code{since.OwnBacklogs - 1: record.Limit, since.OwnBacklogs: record.OK} {
 			f := smallFarm{mustLoad(plainRecords{}), t}
-			f.must(&RaiseLevel{level}, &SetMemory{Bytes: shopMemory, Node: "n1"}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: 2},
-				&SetQueue{Name: "keyed", KeyConcurrency: new(uint32(1))})
-			x.backlog.Kind, x.other.Kind, x.other.ID = Run, Run, "other"
+			f.must(&record.RaiseLevel{Level: level}, &record.SetMemory{Bytes: shopMemory, Node: "n1"}, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2},
+				&record.SetQueue{Name: "keyed", KeyConcurrency: new(uint32(1))})
+			x.backlog.Kind, x.other.Kind, x.other.ID = record.Run, record.Run, "other"
 			refusal := f.fillWith(x.backlog)
 			if used := f.state.Memory().Used; used < shopMemory || used > shopMemory+2000 {
 				t.Errorf("%s: the backlog has %d bytes, want the limit", name, used)
 			}
-			if level == ownBacklogs && !strings.Contains(refusal.Detail, x.named) {
+			if level == since.OwnBacklogs && !strings.Contains(refusal.Detail, x.named) {
 				t.Errorf("%s: the refusal does not name the backlog: %s", name, refusal.Detail)
 			}
 			f.useReserve()
-			if f.state.RoomFor(x.backlog) > 0 || (f.state.RoomFor(x.other) > 0) != (want == OK) {
+			if f.state.RoomFor(x.backlog) > 0 || (f.state.RoomFor(x.other) > 0) != (want == record.OK) {
 				t.Errorf("%s at level %d: there is room for %d and %d tasks", name, level, f.state.RoomFor(x.backlog), f.state.RoomFor(x.other))
 			}
 			if got := f.state.Step(x.other).Code; got != want {
@@ -103,7 +108,7 @@ func TestManyBacklogsShareTheAllowance(t *testing.T) {
 		accepted = false
 		for i := range 100 {
 			r := f.state.Step(handlerTask(fmt.Sprint("t", f.state.Order), fmt.Sprint("h", i)))
-			accepted = accepted || r.Code == OK
+			accepted = accepted || r.Code == record.OK
 		}
 	}
 	if used := f.state.Memory().Used; used > shopMemory+shopMemory/allowancePart {
@@ -113,9 +118,9 @@ func TestManyBacklogsShareTheAllowance(t *testing.T) {
 
 func TestOutageIsABacklog(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
-	options := timed(Timing{Backoff: crowdTime, BackoffMax: crowdTime})
-	for f.state.Step(&Submit{ID: fmt.Sprint("t", f.state.Order), Kind: Run, Retries: 1, Options: options}).Code == OK {
-		f.report(Failure)
+	options := timed(record.Timing{Backoff: crowdTime, BackoffMax: crowdTime})
+	for f.state.Step(&record.Submit{ID: fmt.Sprint("t", f.state.Order), Kind: record.Run, Retries: 1, Options: options}).Code == record.OK {
+		f.report(record.Failure)
 	}
 	if used := f.state.Memory().Used; used > shopMemory+2000 {
 		t.Errorf("the account has %d bytes, want the limit", used)
@@ -124,16 +129,16 @@ func TestOutageIsABacklog(t *testing.T) {
 
 // The timers are the backlog. Each link sends a message and sets its successor.
 func TestTimersGoOnBeyondReserve(t *testing.T) {
-	const days = deepestBacklog + 3
+	const days = record.DeepestBacklog + 3
 	f := newSmallFarm(t, shopMemory/4, 1)
-	f.fillWith(&Submit{Kind: Run, Delay: crowdTime})
-	timers := uint64(len(f.state.tasks.byID))
+	f.fillWith(&record.Submit{Kind: record.Run, Delay: crowdTime})
+	timers := uint64(len(f.state.tasks.ByID))
 	f.useReserve()
-	discarded := f.work(func(x *TaskRecord) *Complete {
-		if !x.startsLate() || x.Depth == days {
+	discarded := f.work(func(x *record.Task) *record.Complete {
+		if !x.StartsLate() || x.Depth == days {
 			return success(x, 0)
 		}
-		if x.Depth > 0 && f.state.memoryIsFull() && f.state.RoomFor(&Submit{Kind: Run, Delay: second}) > 0 {
+		if x.Depth > 0 && f.state.memoryIsFull() && f.state.RoomFor(&record.Submit{Kind: record.Run, Delay: record.Second}) > 0 {
 			t.Fatal("the farm takes a further timer")
 		}
 		c := success(x, 2)
@@ -148,11 +153,11 @@ func TestTimersGoOnBeyondReserve(t *testing.T) {
 // Each payment can start now, but leaves a mail for a dead worker.
 func TestAllowanceDoesNotFeedTheBacklog(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
-	for f.state.Step(&Submit{ID: fmt.Sprint("pay", f.state.Order), Kind: Run}).Code == OK {
-		f.state.Advance(f.state.Clock + second)
+	for f.state.Step(&record.Submit{ID: fmt.Sprint("pay", f.state.Order), Kind: record.Run}).Code == record.OK {
+		f.state.Advance(f.state.Clock + record.Second)
 		for len(f.state.Assigned("w")) > 0 {
 			c := success(f.state.Assigned("w")[0], 0)
-			c.Submits = []*Submit{handlerTask(c.Task+".mail", "mail")}
+			c.Submits = []*record.Submit{handlerTask(c.Task+".mail", "mail")}
 			f.must(c)
 		}
 	}
@@ -165,20 +170,20 @@ func TestAllowanceDoesNotFeedTheBacklog(t *testing.T) {
 func TestScheduleWaitsForMemory(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
 	for _, name := range []string{"mail", "bill"} {
-		f.must(&PutSchedule{Name: name, Spec: "@every 1h", CatchUp: CatchUpAll, Next: crowdTime, Task: handlerTask("", name)})
+		f.must(&record.PutSchedule{Name: name, Spec: "@every 1h", CatchUp: record.CatchUpAll, Next: crowdTime, Task: handlerTask("", name)})
 	}
 	f.fillWith(handlerTask("", "mail"))
 	f.useReserve()
 	f.state.Advance(2 * crowdTime)
-	fire := func(name string) Command {
+	fire := func(name string) record.Command {
 		times := []int64{crowdTime, 2 * crowdTime}
-		return &FireSchedule{Name: name, Revision: f.state.Schedule(name).Revision, From: crowdTime, Times: times, Next: 3 * crowdTime}
+		return &record.FireSchedule{Name: name, Revision: f.state.Schedule(name).Revision, From: crowdTime, Times: times, Next: 3 * crowdTime}
 	}
 	f.must(fire("bill"))
 	if r, x := f.state.Step(fire("mail")), f.state.Schedule("mail"); !r.Full || !strings.Contains(x.Problem, "handler mail") {
 		t.Errorf("the schedule gets %s, and has the problem %q", r.Code, x.Problem)
 	}
-	f.must(&SetMemory{}, fire("mail"))
+	f.must(&record.SetMemory{}, fire("mail"))
 	for _, x := range f.state.Schedules() {
 		if x.Fired != 2 || x.Problem != "" {
 			t.Errorf("schedule %s has run %d times with the problem %q, want twice", x.Name, x.Fired, x.Problem)
@@ -189,10 +194,10 @@ func TestScheduleWaitsForMemory(t *testing.T) {
 func TestRefusalHidesForeignBacklog(t *testing.T) {
 	s := newSecuredState(t)
 	f := smallFarm{s.state, t}
-	f.must(&RaiseLevel{NewestLevel}, &SetMemory{Bytes: shopMemory, Node: "n1"})
-	f.fillWith(&Submit{Kind: Run, Options: &TaskOptions{Queue: "acme"}})
+	f.must(&record.RaiseLevel{Level: record.NewestLevel}, &record.SetMemory{Bytes: shopMemory, Node: "n1"})
+	f.fillWith(&record.Submit{Kind: record.Run, Options: &record.TaskOptions{Queue: "acme"}})
 	for queue, want := range map[string]bool{"acme": true, "rival": false} {
-		token := s.create(Grant{Name: queue, Role: RoleRun, Namespaces: allNames, Queues: []string{queue}}, 0)
+		token := s.create(record.Grant{Name: queue, Role: record.RoleRun, Namespaces: allNames, Queues: []string{queue}}, 0)
 		if detail := s.state.lackOfMemory(token).Detail; strings.Contains(detail, "acme") != want {
 			t.Errorf("token %s gets: %s", queue, detail)
 		}
@@ -202,10 +207,10 @@ func TestRefusalHidesForeignBacklog(t *testing.T) {
 // A dead worker's mail has used up the reserve, and the timers are a large backlog too. None of them needs more memory than it has.
 func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 	const timers, steps = 20, 6
-	for name, between := range map[string]*TaskOptions{"messages": nil, "start times that have passed": timed(Timing{At: 1})} {
+	for name, between := range map[string]*record.TaskOptions{"messages": nil, "start times that have passed": timed(record.Timing{At: 1})} {
 		f := newSmallFarm(t, shopMemory/2, 1)
 		for i := range timers {
-			f.must(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Delay: int64(i+1) * crowdTime})
+			f.must(&record.Submit{ID: fmt.Sprint("t", i), Kind: record.Run, Delay: int64(i+1) * crowdTime})
 		}
 		f.fillWith(handlerTask("", "mail"))
 		f.useReserve()
@@ -216,14 +221,14 @@ func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 			c.Submits[0].Options = between
 			isTick := between == nil && step%3 == 0
 			if step == steps || isTick {
-				c.Submits[0].Delay = second
+				c.Submits[0].Delay = record.Second
 			}
 			f.must(c)
-			if x.State != Succeeded {
+			if x.State != record.Succeeded {
 				t.Errorf("%s: step %d is %s: %q", name, step, x.State, x.Causes)
 				break
 			}
-			f.state.Advance(f.state.Clock + second)
+			f.state.Advance(f.state.Clock + record.Second)
 		}
 	}
 }
@@ -231,12 +236,12 @@ func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 // Each delayed payment leaves a delayed mail for a dead worker, which looks like the next link of a timer.
 func TestDelayedTasksDoNotEndTheAllowance(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
-	for f.state.Step(&Submit{ID: fmt.Sprint("pay", f.state.Order), Kind: Run, Delay: second}).Code == OK {
-		f.state.Advance(f.state.Clock + second)
+	for f.state.Step(&record.Submit{ID: fmt.Sprint("pay", f.state.Order), Kind: record.Run, Delay: record.Second}).Code == record.OK {
+		f.state.Advance(f.state.Clock + record.Second)
 		for len(f.state.Assigned("w")) > 0 {
 			c := success(f.state.Assigned("w")[0], 0)
-			c.Submits = []*Submit{handlerTask(c.Task+".mail", "mail")}
-			c.Submits[0].Delay = second
+			c.Submits = []*record.Submit{handlerTask(c.Task+".mail", "mail")}
+			c.Submits[0].Delay = record.Second
 			f.must(c)
 		}
 	}
@@ -246,15 +251,15 @@ func TestDelayedTasksDoNotEndTheAllowance(t *testing.T) {
 // Each step sets its successor, and leaves work of its own kind for a missing worker.
 func TestTimerDoesNotFeedTheBacklog(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
-	f.must(&Submit{ID: "first", Kind: Run})
+	f.must(&record.Submit{ID: "first", Kind: record.Run})
 	for len(f.state.Assigned("w")) > 0 {
 		c := success(f.state.Assigned("w")[0], 0)
-		c.Submits = []*Submit{
-			{ID: fmt.Sprint("step", f.state.Order), Kind: Run, Delay: second},
-			{ID: fmt.Sprint("work", f.state.Order), Kind: Run, Options: &TaskOptions{Needs: []string{"label:gpu=1"}}},
+		c.Submits = []*record.Submit{
+			{ID: fmt.Sprint("step", f.state.Order), Kind: record.Run, Delay: record.Second},
+			{ID: fmt.Sprint("work", f.state.Order), Kind: record.Run, Options: &record.TaskOptions{Needs: []string{"label:gpu=1"}}},
 		}
 		f.must(c)
-		f.state.Advance(f.state.Clock + second)
+		f.state.Advance(f.state.Clock + record.Second)
 	}
 	if used := f.state.Memory().Used; !f.state.reserveIsUsed() || used > shopMemory*13/10 {
 		t.Errorf("the account has %d bytes, want the end of the reserve", used)
@@ -264,18 +269,18 @@ func TestTimerDoesNotFeedTheBacklog(t *testing.T) {
 func TestBlockedTasksLeaveRoomForTheirWakers(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
 	block := func() bool {
-		r := f.state.Step(&Submit{ID: fmt.Sprint("t", f.state.Order), Kind: Run, Namespace: "n"})
-		if r.Code == OK {
-			f.report(Blocked)
+		r := f.state.Step(&record.Submit{ID: fmt.Sprint("t", f.state.Order), Kind: record.Run, Namespace: "n"})
+		if r.Code == record.OK {
+			f.report(record.Blocked)
 		}
-		return r.Code == OK
+		return r.Code == record.OK
 	}
 	for f.state.Memory().Used < 3*f.state.share() {
 		block()
 	}
 	f.fillWith(handlerTask("", "mail"))
-	f.must(&Submit{ID: "wakes", Kind: Run, Namespace: "n"})
-	f.report(Success)
+	f.must(&record.Submit{ID: "wakes", Kind: record.Run, Namespace: "n"})
+	f.report(record.Success)
 	for block() {
 		if f.state.reserveIsUsed() {
 			t.Fatal("the blocked tasks have used up the reserve")

@@ -6,18 +6,20 @@ import (
 	"testing"
 
 	"farm/internal/work/warning/waiting"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // newTwoServices returns a farm of level 8 with the deployments acct-* and cart-*.
 func newTwoServices(t *testing.T) smallFarm {
 	f := smallFarm{mustLoad(plainRecords{}), t}
-	f.must(&RaiseLevel{ownBacklogs}, &SetMemory{Bytes: shopMemory, Node: "n1"}, uploadOf("v1"),
-		&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: runsEverything},
+	f.must(&record.RaiseLevel{Level: since.OwnBacklogs}, &record.SetMemory{Bytes: shopMemory, Node: "n1"}, uploadOf("v1"),
+		&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: runsEverything},
 		deployCommand("acct-*", "v1", 0, "A.Do"), deployCommand("cart-*", "v1", 0, "A.Do"))
 	return f
 }
 
-func callIn(namespace string, delay int64) *Submit {
+func callIn(namespace string, delay int64) *record.Submit {
 	c := methodCall(fmt.Sprint(namespace, ".", delay), namespace, "A.Do", "")
 	c.Delay = delay
 	return c
@@ -28,7 +30,7 @@ func (f smallFarm) sendReceipts() (attempts int) {
 	for ; len(f.state.Assigned("w")) > 0; attempts++ {
 		x := f.state.Assigned("w")[0]
 		c := success(x, 0)
-		c.Epoch, c.Submits = x.Epoch, []*Submit{handlerTask(x.ID+".mail", "mail")}
+		c.Epoch, c.Submits = x.Epoch, []*record.Submit{handlerTask(x.ID+".mail", "mail")}
 		f.must(c)
 	}
 	return attempts
@@ -42,11 +44,11 @@ func TestDeadMailWorkerHarmsOnlyItsSenders(t *testing.T) {
 	f.must(callIn("cart-1", crowdTime))
 	f.fillWith(handlerTask("", "mail"))
 	f.useReserve()
-	for i := 0; f.state.Step(callIn(fmt.Sprint("acct-", i), 0)).Code == OK; i++ {
+	for i := 0; f.state.Step(callIn(fmt.Sprint("acct-", i), 0)).Code == record.OK; i++ {
 		f.sendReceipts()
 	}
-	others := []*Submit{callIn("cart-1", 0), callIn("cart-new", 0), callIn("acct-new", crowdTime)}
-	for _, want := range []Code{Limit, OK} {
+	others := []*record.Submit{callIn("cart-1", 0), callIn("cart-new", 0), callIn("acct-new", crowdTime)}
+	for _, want := range []record.Code{record.Limit, record.OK} {
 		for _, s := range []*State{mustLoad(f.state.settled()), f.state} {
 			for _, c := range others {
 				if got := s.Step(c).Code; got != want {
@@ -54,7 +56,7 @@ func TestDeadMailWorkerHarmsOnlyItsSenders(t *testing.T) {
 				}
 			}
 		}
-		f.state.Step(&RaiseLevel{ownStocks})
+		f.state.Step(&record.RaiseLevel{Level: since.OwnStocks})
 	}
 	f.fillWith(callIn("acct-1", crowdTime))
 	if m := f.state.Memory(); m.Used > m.Max*151/100 {
@@ -68,26 +70,26 @@ func TestTimersAreRefusedUnderTheirName(t *testing.T) {
 		if r := f.fillWith(callIn("acct-1", crowdTime)); !strings.Contains(r.Detail, want) {
 			t.Errorf("the refusal lacks %q: %s", want, r.Detail)
 		}
-		f.state.Step(&RaiseLevel{ownStocks})
+		f.state.Step(&record.RaiseLevel{Level: since.OwnStocks})
 	}
 	f.must(callIn("cart-1", crowdTime))
 }
 
 func TestLargeStockLetsAMessageSetTheNextTimer(t *testing.T) {
-	for _, level := range []uint64{ownBacklogs, ownStocks} {
+	for _, level := range []uint64{since.OwnBacklogs, since.OwnStocks} {
 		f := newTwoServices(t)
-		f.state.Step(&RaiseLevel{level})
-		f.must(callIn("acct-1", second))
+		f.state.Step(&record.RaiseLevel{Level: level})
+		f.must(callIn("acct-1", record.Second))
 		f.fillWith(callIn("acct-2", crowdTime))
 		f.useReserve()
-		f.state.Advance(second)
+		f.state.Advance(record.Second)
 		for _, delay := range []int64{0, crowdTime} {
 			x := f.state.Assigned("w")[0]
 			c, next := success(x, 0), callIn("acct-1", delay)
 			next.ID = x.ID + ".next"
-			c.Epoch, c.Submits = x.Epoch, []*Submit{next}
+			c.Epoch, c.Submits = x.Epoch, []*record.Submit{next}
 			f.must(c)
-			if x.State != Succeeded {
+			if x.State != record.Succeeded {
 				t.Fatalf("at level %d, task %s is %s: %q", level, x.ID, x.State, x.Causes)
 			}
 		}
@@ -97,31 +99,31 @@ func TestLargeStockLetsAMessageSetTheNextTimer(t *testing.T) {
 func TestFreeMemoryEndsWaits(t *testing.T) {
 	const deposits = 30
 	f := newTwoServices(t)
-	f.must(&RaiseLevel{ownStocks})
+	f.must(&record.RaiseLevel{Level: since.OwnStocks})
 	for i := range deposits {
 		f.must(handlerTask(fmt.Sprint("sent", i), "mail"), handlerTask(fmt.Sprint("lost", i), "mail"))
-		f.must(&Submit{ID: fmt.Sprint("deposit", i), Kind: Run, Options: &TaskOptions{Queue: fmt.Sprint("q", i)}})
+		f.must(&record.Submit{ID: fmt.Sprint("deposit", i), Kind: record.Run, Options: &record.TaskOptions{Queue: fmt.Sprint("q", i)}})
 	}
 	f.fillWith(handlerTask("", "mail"))
-	f.must(&SetMemory{Bytes: f.state.Memory().Used * 4 / 5, Node: "n1"})
+	f.must(&record.SetMemory{Bytes: f.state.Memory().Used * 4 / 5, Node: "n1"})
 	f.sendReceipts()
 	if r := f.state.WaitReasons().Of(f.state.Task("deposit9")); r.Code != waiting.NodeMemory || !r.Stuck {
 		t.Fatalf("the deposit waits for %+v", r)
 	}
 	nextSecond := func() (attempts int) {
 		f.state = mustLoad(f.state.settled())
-		f.state.Advance(f.state.Clock + second)
+		f.state.Advance(f.state.Clock + record.Second)
 		return f.sendReceipts()
 	}
 	if attempts := nextSecond(); attempts != 0 {
 		t.Errorf("%d tasks run again in a full farm", attempts)
 	}
-	f.must(&Cancel{ID: "sent0"}, &Cancel{ID: "sent1"}, &Cancel{ID: "sent2"})
-	if attempts := nextSecond(); attempts < 2 || attempts > 4 || f.state.Task("deposit0").State != Succeeded {
+	f.must(&record.Cancel{ID: "sent0"}, &record.Cancel{ID: "sent1"}, &record.Cancel{ID: "sent2"})
+	if attempts := nextSecond(); attempts < 2 || attempts > 4 || f.state.Task("deposit0").State != record.Succeeded {
 		t.Errorf("%d tasks run again after 3 mails, and the oldest is %s", attempts, f.state.Task("deposit0").State)
 	}
 	for i := range deposits {
-		f.must(&Cancel{ID: fmt.Sprint("lost", i)})
+		f.must(&record.Cancel{ID: fmt.Sprint("lost", i)})
 	}
 	if attempts := nextSecond(); attempts > deposits/2 {
 		t.Errorf("one portion has %d tasks", attempts)
@@ -137,11 +139,11 @@ func TestFreeMemoryEndsWaits(t *testing.T) {
 // Another backlog keeps the account beyond its reserve.
 func TestEmptyBacklogEndsItsWaits(t *testing.T) {
 	f := newTwoServices(t)
-	f.must(&RaiseLevel{ownStocks})
-	var cancels []Command
+	f.must(&record.RaiseLevel{Level: since.OwnStocks})
+	var cancels []record.Command
 	for i := range 20 {
-		f.must(&Submit{ID: fmt.Sprint("t", i), Kind: Run})
-		cancels = append(cancels, &Cancel{ID: fmt.Sprint("t", i, ".mail")})
+		f.must(&record.Submit{ID: fmt.Sprint("t", i), Kind: record.Run})
+		cancels = append(cancels, &record.Cancel{ID: fmt.Sprint("t", i, ".mail")})
 	}
 	f.sendReceipts()
 	f.must(callIn("acct-1", 0))
@@ -150,27 +152,27 @@ func TestEmptyBacklogEndsItsWaits(t *testing.T) {
 	f.sendReceipts()
 	f.must(cancels...)
 	f.state.Advance(f.state.NextDeadline())
-	if f.sendReceipts() != 1 || f.state.Succeeded != 21 || f.state.Clock > second {
+	if f.sendReceipts() != 1 || f.state.Succeeded != 21 || f.state.Clock > record.Second {
 		t.Errorf("%d tasks have succeeded at time %d", f.state.Succeeded, f.state.Clock)
 	}
 }
 
 func TestWantedFailuresLeaveMemoryForTheirRepair(t *testing.T) {
 	s := newBank(t)
-	s.want(OK, "", &RaiseLevel{ownStocks})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.OwnStocks})
 	s.order(asItIs)
-	s.report("o/1", Complete{Status: Success})
-	s.report("o/1r", Complete{Status: Failure, Cause: panicked})
+	s.report("o/1", record.Complete{Status: record.Success})
+	s.report("o/1r", record.Complete{Status: record.Failure, Cause: panicked})
 	passWeeks(s)
-	s.want(OK, "", &SetMemory{Bytes: shopMemory, Node: "n1"})
-	s.state.retention.kept.wantedMemory += 2 * shopMemory // as if there were thousands
+	s.want(record.OK, "", &record.SetMemory{Bytes: shopMemory, Node: "n1"})
+	s.state.retention.Kept.WantedMemory += 2 * shopMemory // as if there were thousands
 	f := smallFarm{s.state, t}
-	f.must(&Retry{ID: "o/1r", Request: "repair"}, methodCall("check", "", "farm_describe", "v1"), methodCall("more", "acct-3", "A.Pay", ""))
-	for id, want := range map[string]TaskState{"o/1r": Succeeded, "more": Queued} {
+	f.must(&record.Retry{ID: "o/1r", Request: "repair"}, methodCall("check", "", "farm_describe", "v1"), methodCall("more", "acct-3", "A.Pay", ""))
+	for id, want := range map[string]record.TaskState{"o/1r": record.Succeeded, "more": record.Queued} {
 		x := s.state.Task(id)
 		c := success(x, 0)
 		c.Epoch = x.Epoch
-		c.ask(id+"/1", x.Namespace, "acct-2")
+		ask(c, id+"/1", x.Namespace, "acct-2")
 		f.must(c)
 		if x.State != want {
 			t.Errorf("task %s is %s after a further request, want %s", id, x.State, want)
@@ -180,13 +182,13 @@ func TestWantedFailuresLeaveMemoryForTheirRepair(t *testing.T) {
 
 func BenchmarkRefusalAmongEqualBacklogs(b *testing.B) {
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{NewestLevel})
+	s.Step(&record.RaiseLevel{Level: record.NewestLevel})
 	for i := range 500 {
 		s.Step(handlerTask(fmt.Sprintf("t%03d", i), fmt.Sprintf("h%03d", i)))
 	}
-	s.Step(&SetMemory{Bytes: s.Memory().Used, Node: "n1"})
+	s.Step(&record.SetMemory{Bytes: s.Memory().Used, Node: "n1"})
 	for b.Loop() {
-		if s.Step(handlerTask("more", "h001")).Code != Limit {
+		if s.Step(handlerTask("more", "h001")).Code != record.Limit {
 			b.Fatal("the farm takes the task")
 		}
 	}

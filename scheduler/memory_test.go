@@ -9,34 +9,36 @@ import (
 
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
 )
 
 // checkAccount compares the account of memory with a count from the beginning.
 func checkAccount(s *State) error {
 	var tasks, causes, jobs uint64
-	var stages [countedStages]uint64
-	for _, t := range s.tasks.byID {
-		tasks += uint64(t.footprint())
-		causes += uint64(t.causeFootprint())
-		if t.Depth < countedStages {
-			stages[t.Depth] += uint64(t.footprint())
+	var stages [active.CountedStages]uint64
+	for _, t := range s.tasks.ByID {
+		tasks += uint64(t.Footprint())
+		causes += uint64(t.CauseFootprint())
+		if t.Depth < active.CountedStages {
+			stages[t.Depth] += uint64(t.Footprint())
 		}
 	}
-	for _, j := range s.jobs.open {
+	for _, j := range s.jobs.Open {
 		jobs += uint64(len(j.Body))
 	}
-	if causes != s.memory.causes || stages != s.memory.stages {
-		return fmt.Errorf("the account has %d bytes of causes and the stages %v, want %d and %v", s.memory.causes, s.memory.stages, causes, stages)
+	if causes != s.memory.Causes || stages != s.memory.Stages {
+		return fmt.Errorf("the account has %d bytes of causes and the stages %v, want %d and %v", s.memory.Causes, s.memory.Stages, causes, stages)
 	}
 	names := 0
-	for name := range s.namespaces.byName {
+	for name := range s.namespaces.ByName {
 		names += len(name)
 	}
-	if names != s.namespaces.nameBytes {
-		return fmt.Errorf("the account has %d bytes of names, want %d", s.namespaces.nameBytes, names)
+	if names != s.namespaces.NameBytes {
+		return fmt.Errorf("the account has %d bytes of names, want %d", s.namespaces.NameBytes, names)
 	}
-	if tasks != s.memory.tasks || jobs != s.memory.jobs {
-		return fmt.Errorf("the account has %d bytes of tasks and %d of jobs, want %d and %d", s.memory.tasks, s.memory.jobs, tasks, jobs)
+	if tasks != s.memory.Tasks || jobs != s.memory.Jobs {
+		return fmt.Errorf("the account has %d bytes of tasks and %d of jobs, want %d and %d", s.memory.Tasks, s.memory.Jobs, tasks, jobs)
 	}
 	return nil
 }
@@ -49,65 +51,65 @@ type smallFarm struct {
 
 func newSmallFarm(t *testing.T, limit uint64, slots uint32) smallFarm {
 	f := smallFarm{mustLoad(plainRecords{}), t}
-	f.must(&RaiseLevel{NewestLevel}, &SetMemory{Bytes: limit, Node: "n1"}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: slots})
+	f.must(&record.RaiseLevel{Level: record.NewestLevel}, &record.SetMemory{Bytes: limit, Node: "n1"}, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: slots})
 	return f
 }
 
-func (f smallFarm) must(commands ...Command) {
+func (f smallFarm) must(commands ...record.Command) {
 	f.t.Helper()
 	for _, c := range commands {
-		if r := f.state.Step(c); r.Code != OK {
+		if r := f.state.Step(c); r.Code != record.OK {
 			f.t.Fatalf("%T: %s: %s", c, r.Code, r.Detail)
 		}
 	}
 }
 
 // fill submits tasks until the farm refuses one. It returns their number, and the refusal.
-func (f smallFarm) fill() (int, Result) {
+func (f smallFarm) fill() (int, record.Result) {
 	for n := 0; ; n++ {
-		if r := f.state.Step(&Submit{ID: fmt.Sprint("t", n), Kind: Run}); r.Code != OK {
+		if r := f.state.Step(&record.Submit{ID: fmt.Sprint("t", n), Kind: record.Run}); r.Code != record.OK {
 			return n, r
 		}
 	}
 }
 
-func success(t *TaskRecord, subtasks int) *Complete {
-	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Duration: second}
+func success(t *record.Task, subtasks int) *record.Complete {
+	c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: record.Success, Duration: record.Second}
 	for i := range subtasks {
-		c.Submits = append(c.Submits, &Submit{ID: fmt.Sprint(t.ID, ".", i), Kind: Run})
+		c.Submits = append(c.Submits, &record.Submit{ID: fmt.Sprint(t.ID, ".", i), Kind: record.Run})
 	}
 	return c
 }
 
 func TestFullMemoryRefusesOnlyNewWork(t *testing.T) {
 	f := newSmallFarm(t, 100_000, 1)
-	set := func(id, namespace string) *Submit {
-		delta := Delta{Put: []Item{{Key: id, Value: []byte("value")}}}
-		return &Submit{ID: id, Kind: Patch, Namespace: namespace, Body: delta.Encode()}
+	set := func(id, namespace string) *record.Submit {
+		delta := record.Delta{Put: []record.Item{{Key: id, Value: []byte("value")}}}
+		return &record.Submit{ID: id, Kind: record.Patch, Namespace: namespace, Body: delta.Encode()}
 	}
-	f.must(set("first", "old"), &Submit{ID: "gone", Kind: Run, Delay: second}, &Cancel{ID: "gone"})
+	f.must(set("first", "old"), &record.Submit{ID: "gone", Kind: record.Run, Delay: record.Second}, &record.Cancel{ID: "gone"})
 	accepted, refusal := f.fill()
 	if !refusal.Full || !strings.Contains(refusal.Detail, "node n1") {
 		t.Fatalf("the refusal does not let the client wait, or lacks the node: %+v", refusal)
 	}
 	f.state = mustLoad(f.state.settled())
-	if room := f.state.Room(DefaultQueue, ""); room != 0 {
+	if room := f.state.Room(record.DefaultQueue, ""); room != 0 {
 		t.Errorf("the full farm has room for %d tasks", room)
 	}
 	for _, x := range []struct {
-		command Command
-		want    Code
+		command record.Command
+		want    record.Code
 	}{
-		{&Submit{ID: "more", Kind: Run}, Limit},
-		{&Submit{ID: "t0", Kind: Run}, Duplicate},
-		{&Retry{ID: "gone"}, Limit},
-		{&OpenJob{ID: "j"}, OK},
-		{&OpenJob{ID: "beyond-the-share"}, Limit},
-		{&CancelJob{ID: "j"}, OK},
-		{set("a", "new"), OK},
-		{&Submit{ID: "d", Kind: Drop, Namespace: "new"}, OK},
-		{set("b", "old"), OK},
-		{&Submit{ID: "c", Kind: Drop, Namespace: "old"}, OK},
+		{&record.Submit{ID: "more", Kind: record.Run}, record.Limit},
+		{&record.Submit{ID: "t0", Kind: record.Run}, record.Duplicate},
+		{&record.Retry{ID: "gone"}, record.Limit},
+		{&record.OpenJob{ID: "j"}, record.OK},
+		{&record.OpenJob{ID: "beyond-the-share"}, record.Limit},
+		{&record.CancelJob{ID: "j"}, record.OK},
+		{set("a", "new"), record.OK},
+		{&record.Submit{ID: "d", Kind: record.Drop, Namespace: "new"}, record.OK},
+		{set("b", "old"), record.OK},
+		{&record.Submit{ID: "c", Kind: record.Drop, Namespace: "old"}, record.OK},
 	} {
 		if r := f.state.Step(x.command); r.Code != x.want {
 			t.Errorf("%T %+v: %s, want %s", x.command, x.command, r.Code, x.want)
@@ -119,7 +121,7 @@ func TestFullMemoryRefusesOnlyNewWork(t *testing.T) {
 	if used := f.state.Memory().Used; used != 0 {
 		t.Errorf("the empty farm counts %d bytes", used)
 	}
-	f.must(&Submit{ID: "more", Kind: Run})
+	f.must(&record.Submit{ID: "more", Kind: record.Run})
 }
 
 // A backlog fills the memory, and each of its tasks is the root of a tree.
@@ -152,7 +154,7 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 	f := newSmallFarm(t, limit, 1)
 	roots, _ := f.fill()
 	postponed := 0
-	for len(f.state.tasks.byID) > 0 {
+	for len(f.state.tasks.ByID) > 0 {
 		if len(f.state.Assigned("w")) == 0 {
 			f.state.Advance(f.state.NextDeadline())
 			continue
@@ -163,14 +165,14 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 			c = success(x, fanOut)
 		}
 		for _, child := range c.Submits {
-			child.Delay = 60 * second
+			child.Delay = 60 * record.Second
 		}
 		f.must(c)
-		if x.State == Queued {
+		if x.State == record.Queued {
 			postponed++
 		}
-		if most := roots + roots/stockPart + fanOut; len(f.state.tasks.byID) > most {
-			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks.byID), most)
+		if most := roots + roots/stockPart + fanOut; len(f.state.tasks.ByID) > most {
+			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks.ByID), most)
 		}
 	}
 	if postponed == 0 {
@@ -193,34 +195,40 @@ func liveHeap() int {
 func TestAccountFollowsTheHeap(t *testing.T) {
 	tier.Gate(t)
 	const count = 7500 // the maps have just grown
-	handler := func(o TaskOptions) *TaskOptions {
-		o.Needs, o.Backoff, o.BackoffMax = []string{"handler:shop.mail"}, 3600*second, 3600*second
+	handler := func(o record.TaskOptions) *record.TaskOptions {
+		o.Needs, o.Backoff, o.BackoffMax = []string{"handler:shop.mail"}, 3600*record.Second, 3600*record.Second
 		return &o
 	}
-	value := Delta{Put: []Item{{Key: "x", Value: []byte("1")}}}
-	shapes := map[string]func(name string) Submit{
-		"cell":        func(string) Submit { return Submit{Body: make([]byte, 30)} },
-		"small input": func(string) Submit { return Submit{Body: make([]byte, 800), Options: handler(TaskOptions{})} },
-		"large input": func(string) Submit { return Submit{Body: make([]byte, 2000), Options: handler(TaskOptions{})} },
-		"timer": func(name string) Submit {
-			return Submit{Delay: second, Options: handler(TaskOptions{Unique: &UniqueKey{Key: name, While: WhileQueued}})}
+	value := record.Delta{Put: []record.Item{{Key: "x", Value: []byte("1")}}}
+	shapes := map[string]func(name string) record.Submit{
+		"cell": func(string) record.Submit { return record.Submit{Body: make([]byte, 30)} },
+		"small input": func(string) record.Submit {
+			return record.Submit{Body: make([]byte, 800), Options: handler(record.TaskOptions{})}
 		},
-		"key": func(name string) Submit { return Submit{Options: handler(TaskOptions{Key: name})} },
-		"dependency": func(string) Submit {
-			return Submit{Options: handler(TaskOptions{Timing: Timing{After: []string{"first"}, AfterWhen: AllSucceeded}})}
+		"large input": func(string) record.Submit {
+			return record.Submit{Body: make([]byte, 2000), Options: handler(record.TaskOptions{})}
 		},
-		"message":   func(name string) Submit { return Submit{Namespace: name} },
-		"namespace": func(name string) Submit { return Submit{Kind: Patch, Namespace: name, Body: value.Encode()} },
-		"outage":    func(string) Submit { return Submit{Retries: 20, Options: handler(TaskOptions{})} },
+		"timer": func(name string) record.Submit {
+			return record.Submit{Delay: record.Second, Options: handler(record.TaskOptions{Unique: &record.UniqueKey{Key: name, While: record.WhileQueued}})}
+		},
+		"key": func(name string) record.Submit { return record.Submit{Options: handler(record.TaskOptions{Key: name})} },
+		"dependency": func(string) record.Submit {
+			return record.Submit{Options: handler(record.TaskOptions{Timing: record.Timing{After: []string{"first"}, AfterWhen: record.AllSucceeded}})}
+		},
+		"message": func(name string) record.Submit { return record.Submit{Namespace: name} },
+		"namespace": func(name string) record.Submit {
+			return record.Submit{Kind: record.Patch, Namespace: name, Body: value.Encode()}
+		},
+		"outage": func(string) record.Submit { return record.Submit{Retries: 20, Options: handler(record.TaskOptions{})} },
 	}
 	for shape, submission := range shapes {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{NewestLevel})
-		s.Step(&Submit{ID: "first", Kind: Run})
+		s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+		s.Step(&record.Submit{ID: "first", Kind: record.Run})
 		for i := range count {
 			c := submission(fmt.Sprintf("order-%012d", i))
-			c.ID, c.Kind = fmt.Sprintf("%026d", i), max(c.Kind, Run)
-			if r := s.Step(&c); r.Code != OK {
+			c.ID, c.Kind = fmt.Sprintf("%026d", i), max(c.Kind, record.Run)
+			if r := s.Step(&c); r.Code != record.OK {
 				t.Fatalf("%s: %s", shape, r.Detail)
 			}
 			s.Effects()
@@ -249,9 +257,9 @@ func compareWithHeap(t *testing.T, shape string, s *State, count int) {
 
 // withheldWave returns a state whose loop withholds count messages, each on a route of its own.
 func withheldWave(t *testing.T, count int) *State {
-	s := newSceneOfLevel(t, NewestLevel)
+	s := newSceneOfLevel(t, record.NewestLevel)
 	senders := []string{"a", "b", "c", "d", "e"}
-	s.do(&OpenStep{ID: "l", Group: append(senders, "slow"), Rounds: 1, Task: &Submit{Kind: Run}})
+	s.do(&record.OpenStep{ID: "l", Group: append(senders, "slow"), Rounds: 1, Task: &record.Submit{Kind: record.Run}})
 	var receivers []string
 	for i := range count / len(senders) {
 		receivers = append(receivers, fmt.Sprint("part", i))
@@ -266,13 +274,13 @@ func withheldWave(t *testing.T, count int) *State {
 
 // failEach lets each task of the handler fail several times, with long errors.
 func failEach(s *State, times int) {
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"handler:shop.mail"}})
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"handler:shop.mail"}})
 	outcome := make([]byte, 300)
 	for range times {
-		s.Advance(s.Clock + 3600*second)
+		s.Advance(s.Clock + 3600*record.Second)
 		for len(s.Assigned("w")) > 0 {
 			c := success(s.Assigned("w")[0], 0)
-			c.Status, c.Cause, c.Outcome = Failure, strings.Repeat("503 ", 100), outcome
+			c.Status, c.Cause, c.Outcome = record.Failure, strings.Repeat("503 ", 100), outcome
 			s.Step(c)
 			s.Effects()
 		}
@@ -283,18 +291,18 @@ func failEach(s *State, times int) {
 func TestFinishedTasksAreFreed(t *testing.T) {
 	for seed := range seeds.Range(4, 40) {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{NewestLevel})
+		s.Step(&record.RaiseLevel{Level: record.NewestLevel})
 		g := newTraffic(seed, s)
 		if seed%2 == 0 {
 			g.share()
 		}
-		var finished []weak.Pointer[TaskRecord]
+		var finished []weak.Pointer[record.Task]
 		for range 1500 {
 			s.Advance(g.advance())
 			s.Step(g.command())
 			s.TakeLost()
 			for _, e := range s.Effects() {
-				if e.Kind == TaskEnded {
+				if e.Kind == record.TaskEnded {
 					finished = append(finished, weak.Make(e.Task))
 				}
 			}
@@ -312,12 +320,12 @@ func TestFinishedTasksAreFreed(t *testing.T) {
 }
 
 // work lets the worker make attempts until all tasks have ended. It returns the number of discarded reports.
-func (f smallFarm) work(report func(*TaskRecord) *Complete) (discarded int) {
+func (f smallFarm) work(report func(*record.Task) *record.Complete) (discarded int) {
 	f.t.Helper()
-	const week = 7 * 24 * 3600 * second
-	for len(f.state.tasks.byID) > 0 {
+	const week = 7 * 24 * 3600 * record.Second
+	for len(f.state.tasks.ByID) > 0 {
 		if f.state.Clock > week {
-			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.state.tasks.byID), f.state.Memory().Used, f.state.Memory().Max)
+			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.state.tasks.ByID), f.state.Memory().Used, f.state.Memory().Max)
 		}
 		if len(f.state.Assigned("w")) == 0 {
 			f.state.Advance(f.state.NextDeadline())
@@ -327,7 +335,7 @@ func (f smallFarm) work(report func(*TaskRecord) *Complete) (discarded int) {
 		c := report(x)
 		f.must(c)
 		f.state.Effects()
-		if c.Status == Success && x.State == Queued {
+		if c.Status == record.Success && x.State == record.Queued {
 			discarded++
 		}
 	}
@@ -337,20 +345,20 @@ func (f smallFarm) work(report func(*TaskRecord) *Complete) (discarded int) {
 // The errors of an outage lift a full account above the reserve. They end with their tasks, so no success is discarded.
 func TestBacklogFinishesAfterOutage(t *testing.T) {
 	f := newSmallFarm(t, 100_000, 1)
-	f.must(&Submit{ID: "shop", Kind: Run})
+	f.must(&record.Submit{ID: "shop", Kind: record.Run})
 	timers := success(f.state.Assigned("w")[0], 10) // they fill the next stage
 	for _, timer := range timers.Submits {
-		timer.Delay = 3600 * second
+		timer.Delay = 3600 * record.Second
 	}
 	f.must(timers)
 	for n := 0; !f.state.memoryIsFull(); n++ {
-		f.must(&Submit{ID: fmt.Sprint("t", n), Kind: Run, Retries: 5, Options: &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}})
+		f.must(&record.Submit{ID: fmt.Sprint("t", n), Kind: record.Run, Retries: 5, Options: &record.TaskOptions{Timing: record.Timing{Backoff: record.Second, BackoffMax: record.Second}}})
 	}
-	discarded := f.work(func(x *TaskRecord) *Complete {
+	discarded := f.work(func(x *record.Task) *record.Complete {
 		c := success(x, 0)
 		switch {
 		case x.Depth == 0 && x.Failures < 4:
-			c.Status, c.Cause = Failure, strings.Repeat("503 ", 50)
+			c.Status, c.Cause = record.Failure, strings.Repeat("503 ", 50)
 		case x.Depth == 0:
 			c = success(x, 2)
 		}
@@ -366,10 +374,10 @@ func TestPipelineFinishesBeyondReserve(t *testing.T) {
 	fanOut := []int{4, 2, 0}
 	f := newSmallFarm(t, 100_000, 1)
 	roots, _ := f.fill()
-	f.work(func(x *TaskRecord) *Complete {
+	f.work(func(x *record.Task) *record.Complete {
 		c := success(x, fanOut[x.Depth])
 		for _, child := range c.Submits {
-			child.Delay = second
+			child.Delay = record.Second
 		}
 		return c
 	})
@@ -382,15 +390,15 @@ func TestPipelineFinishesBeyondReserve(t *testing.T) {
 func TestBacklogFinishesAboveLowerLimit(t *testing.T) {
 	f := newSmallFarm(t, 150_000, 1)
 	f.fill()
-	f.must(&SetMemory{Bytes: 100_000, Node: "n2"})
+	f.must(&record.SetMemory{Bytes: 100_000, Node: "n2"})
 	f.state = mustLoad(f.state.settled())
-	f.work(func(x *TaskRecord) *Complete { return success(x, 2*(1-int(x.Depth))) })
+	f.work(func(x *record.Task) *record.Complete { return success(x, 2*(1-int(x.Depth))) })
 }
 
 func TestRunawayRecursionStopsNearReserve(t *testing.T) {
 	const limit = 1_000_000
 	f := newSmallFarm(t, limit, 1)
-	f.must(&Submit{ID: "root", Kind: Run})
+	f.must(&record.Submit{ID: "root", Kind: record.Run})
 	for n := 0; len(f.state.Assigned("w")) > 0; n++ {
 		c := success(f.state.Assigned("w")[0], 3)
 		for i, child := range c.Submits {
@@ -405,22 +413,22 @@ func TestRunawayRecursionStopsNearReserve(t *testing.T) {
 
 func TestTransactionKeepsItsOrderBeyondReserve(t *testing.T) {
 	f := newSmallFarm(t, 100_000, 1)
-	delta := Delta{Put: []Item{{Key: "x", Value: []byte("1")}}}
-	f.must(&Submit{ID: "set", Kind: Patch, Namespace: "account", Body: delta.Encode()}, &Submit{ID: "filler", Kind: Run})
+	delta := record.Delta{Put: []record.Item{{Key: "x", Value: []byte("1")}}}
+	f.must(&record.Submit{ID: "set", Kind: record.Patch, Namespace: "account", Body: delta.Encode()}, &record.Submit{ID: "filler", Kind: record.Run})
 	filler := success(f.state.Assigned("w")[0], 170)
 	for _, child := range filler.Submits {
-		child.Delay = 3600 * second
+		child.Delay = 3600 * record.Second
 	}
-	writes := &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "account", Written: true}}}}
-	f.must(&Submit{ID: "first", Kind: Run, Options: writes}, &Submit{ID: "second", Kind: Run, Namespace: "account"}, filler)
+	writes := &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "account", Written: true}}}}
+	f.must(&record.Submit{ID: "first", Kind: record.Run, Options: writes}, &record.Submit{ID: "second", Kind: record.Run, Namespace: "account"}, filler)
 	if !f.state.reserveIsUsed() {
 		t.Fatalf("the account has only %d bytes", f.state.Memory().Used)
 	}
 	first := f.state.Task("first")
 	c := success(first, 2)
-	c.Access = &Access{}
+	c.Access = &record.Access{}
 	f.must(c)
-	if first.State != Succeeded {
+	if first.State != record.Succeeded {
 		t.Errorf("the transaction is %s, so the later cell overtakes it: %q", first.State, first.Causes)
 	}
 }
@@ -428,14 +436,14 @@ func TestTransactionKeepsItsOrderBeyondReserve(t *testing.T) {
 // Far beyond the limit, a transaction can neither commit nor wait without being overtaken.
 func TestTransactionFailsAtTwiceTheLimit(t *testing.T) {
 	f := newSmallFarm(t, 100_000, 1)
-	writes := &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "account", Written: true}}}}
-	f.must(&Submit{ID: "first", Kind: Run, Namespace: "own", Options: writes})
+	writes := &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "account", Written: true}}}}
+	f.must(&record.Submit{ID: "first", Kind: record.Run, Namespace: "own", Options: writes})
 	f.fill()
-	f.must(&SetMemory{Bytes: 40_000, Node: "n1"})
+	f.must(&record.SetMemory{Bytes: 40_000, Node: "n1"})
 	c := success(f.state.Task("first"), 2)
-	c.Access = &Access{}
+	c.Access = &record.Access{}
 	f.must(c)
-	if code, detail := f.state.Task("first").Refusal(); code != Limit || !strings.Contains(detail, "no memory") {
+	if code, detail := f.state.Task("first").Refusal(); code != record.Limit || !strings.Contains(detail, "no memory") {
 		t.Errorf("the transaction has the causes %q, want a lack of memory", f.state.Task("first").Causes)
 	}
 }

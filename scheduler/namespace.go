@@ -1,368 +1,252 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
 
 	"farm/internal/base/wire"
-	"farm/internal/work/resources"
+	"farm/internal/work/kinds"
+	"farm/internal/work/source"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/internal/sorted"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-// namespaceStore holds the namespaces with their items and their history:
-//
-//	n/<namespace>             the NamespaceRecord, which is in memory too
-//	i/<namespace>/<item>      an item
-//	u/<namespace>/<version>   the undo record of a version
-//	fv/<namespace>/<variable> the last changes of a variable by jobs, see job_foldguard.go
-//	X                         see droppedKey
-//
-// Only apply and clear change items. They keep the sizes in the NamespaceRecord, the undo records and the
-// references to chunks in step with them. Neither can fail, so a command checks all its changes first.
-//
-// A NamespaceRecord also has the line of its tasks and its holder. Those belong to the life of a task (see
-// TaskState), which decides when a change has its turn.
-//
-// There can be a million namespaces, and the log waits for each command and query. So only Load may visit all of them,
-// the loss of a worker below the level lastingHolders, and the raise to the level smallerStays.
-type namespaceStore struct {
-	rec        Records
-	chunks     *chunkStore
-	byName     map[string]*NamespaceRecord
-	nameBytes  int // of the keys of byName
-	dirty      []*NamespaceRecord
-	dropped    int64               // see droppedKey
-	largeOn    map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
-	largeBytes uint64              // size from which a namespace is large
-
-	// changedBytes grows with each record that a change writes or deletes. It begins at 0 after
-	// Load, so rules use only differences. See portion_bytes.go.
-	changedBytes uint64
-	skipsUndo    bool // the current change keeps no replaced values, see historyFits
-
-	// Only queries read these indexes.
-	existing sorted.Map[string, struct{}] // names of the namespaces that exist
-	usage    namespaceUsage
-}
-
-func newNamespaceStore(rec Records, chunks *chunkStore) namespaceStore {
-	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}, largeOn: map[holderKey]int64{},
-		largeBytes: resources.CostlyMoveBytes, usage: newNamespaceUsage()}
-}
-
-// NamespaceRecord is a durable dictionary of items. Its tasks change it one at a time.
-type NamespaceRecord struct {
-	Name         string
-	Version      uint64 // number of committed changes
-	Epoch        uint64 // of the current placement; no other placement has the same
-	Worker       string // last holder, or empty; that incarnation may have been lost since
-	Incarnation  uint64
-	Items        uint64
-	Bytes        uint64 // of keys and values
-	ChunkedBytes uint64 // of values in chunks, included in Bytes
-	Cleared      uint64 // version in which an item was last removed
-	Created      int64  // unix nanoseconds, also Changed
-	Changed      int64
-
-	tasks   []*TaskRecord // the line, see task_line.go
-	running int           // tasks that run on the holder, which excludes transactions
-	delayed int32         // tasks that wait for their time or for other tasks; they are not in tasks
-	awaited int32         // calls in the line for which a client waits, see deployment_turns.go
-
-	countedOn    *holderKey // its key in namespaceStore.largeOn, or nil
-	countedTasks int32      // length of the line in namespaceStore.usage
-	dirty        bool
-	gone         bool
-	hasTrail     bool // see steps_trail.go
-}
-
-// Exists reports whether a task has changed the namespace. Before that, the namespace only
-// holds its waiting tasks.
-func (n *NamespaceRecord) Exists() bool { return n.Version > 0 }
-
-// Queue returns the number of tasks of the namespace that wait or run.
-func (n *NamespaceRecord) Queue() int { return len(n.tasks) }
-
-// get returns a namespace, or nil.
-func (d *namespaceStore) get(name string) *NamespaceRecord { return d.byName[name] }
-
-func (d *namespaceStore) lacks(name string) bool { return d.byName[name] == nil }
-
-// count returns the number of namespaces, including those that only have waiting tasks.
-func (d *namespaceStore) count() int { return len(d.byName) }
-
-// getOrEmpty returns a namespace, or an empty one that is not in the store.
-func (d *namespaceStore) getOrEmpty(name string) *NamespaceRecord {
-	if n := d.byName[name]; n != nil {
-		return n
-	}
-	return &NamespaceRecord{Name: name}
-}
-
-// open returns a namespace, and creates it if necessary.
-func (d *namespaceStore) open(name string, now int64) *NamespaceRecord {
-	n := d.byName[name]
-	if n == nil {
-		n = &NamespaceRecord{Name: name, Created: now}
-		d.byName[name] = n
-		d.nameBytes += len(name)
-		d.touch(n)
-	}
-	return n
-}
-
-// remove removes a namespace that has neither items nor tasks.
-func (d *namespaceStore) remove(n *NamespaceRecord) {
-	n.gone = true
-	delete(d.byName, n.Name)
-	d.nameBytes -= len(n.Name)
-	d.rec.Delete("n/" + n.Name)
-}
-
-// head returns the first task in the line of a namespace, or nil.
-func (d *namespaceStore) head(ns string) *TaskRecord {
-	if n := d.byName[ns]; n != nil && len(n.tasks) > 0 {
-		return n.tasks[0]
-	}
-	return nil
-}
-
-func (d *namespaceStore) touch(n *NamespaceRecord) {
-	d.countLarge(n)
-	if !n.dirty {
-		n.dirty = true
-		d.dirty = append(d.dirty, n)
+// namespaceUsages returns the usages of the limits of each namespace. t is as in Fullest.Usage.
+func (s *State) namespaceUsages(t *record.Token) []record.LimitUsage {
+	u := &s.namespaces.Usage
+	return []record.LimitUsage{
+		u.Tasks.Usage("namespace_tasks", t),
+		s.blocked.Longest.Usage("namespace_blocked_tasks", t),
+		u.Items.Usage("namespace_items", t),
+		u.Bytes.Usage("namespace_bytes", t),
+		u.WholeBytes.Usage("namespace_unchunked_bytes", t),
 	}
 }
 
-// settle writes the changed namespaces to the records.
-func (d *namespaceStore) settle() {
-	for _, n := range d.dirty {
-		n.dirty = false
-		if !n.gone {
-			d.rec.Put("n/"+n.Name, n.append(nil))
-		}
+// Namespace returns a namespace, or nil. It also returns one that does not exist yet but has
+// waiting tasks.
+func (s *State) Namespace(name string) *record.Namespace { return s.namespaces.Get(name) }
+
+// Namespaces returns up to limit existing namespaces in the order of their names. The first one
+// is from, or the next one after it.
+func (s *State) Namespaces(from string, limit int) []*record.Namespace {
+	var out []*record.Namespace
+	for _, name := range sorted.Keys(&s.namespaces.Existing, from, limit) {
+		out = append(out, s.namespaces.Get(name))
 	}
-	d.dirty = emptied(d.dirty)
+	return out
 }
 
-func (d *namespaceStore) load(b []byte) error {
-	r := wire.NewReader(b)
-	v := r.Byte()
-	if v != recordVersion && v != partsVersion {
-		return &VersionError{"namespace record", v, partsVersion}
-	}
-	n := &NamespaceRecord{Name: r.String(), Version: r.Uint(), Epoch: r.Uint(), Worker: r.String(), Incarnation: r.Uint(),
-		Items: r.Uint(), Bytes: r.Uint(), Cleared: r.Uint(), Created: r.Int(), Changed: r.Int()}
-	if v == partsVersion {
-		n.ChunkedBytes = r.Uint()
-	}
-	d.byName[n.Name] = n
-	d.nameBytes += len(n.Name)
-	if n.Exists() {
-		sorted.Put(&d.existing, n.Name, struct{}{})
-	}
-	d.usage.countSize(n, namespaceSize{})
-	d.countLarge(n)
-	return r.Done()
+// Head returns the first waiting or running task of a namespace, or nil.
+func (s *State) Head(ns string) *record.Task {
+	return s.namespaces.Head(ns)
 }
 
-func (n *NamespaceRecord) append(b []byte) []byte {
-	if n.ChunkedBytes > 0 {
-		b = append(b, partsVersion)
-	} else {
-		b = append(b, recordVersion)
-	}
-	b = wire.AppendString(b, n.Name)
-	b = wire.AppendUint(b, n.Version)
-	b = wire.AppendUint(b, n.Epoch)
-	b = wire.AppendString(b, n.Worker)
-	b = wire.AppendUint(b, n.Incarnation)
-	b = wire.AppendUint(b, n.Items)
-	b = wire.AppendUint(b, n.Bytes)
-	b = wire.AppendUint(b, n.Cleared)
-	b = wire.AppendInt(b, n.Created)
-	b = wire.AppendInt(b, n.Changed)
-	if n.ChunkedBytes > 0 {
-		b = wire.AppendUint(b, n.ChunkedBytes)
-	}
-	return b
+// Stamp returns the stamp of the current content of a namespace.
+func (s *State) Stamp(name string) record.Stamp {
+	return s.namespaces.Stamp(name)
 }
 
-func (d *namespaceStore) changeFits(n *NamespaceRecord, c *Delta) Result {
-	if n.Items+uint64(len(c.Put)) > MaxItems && n.Items+d.newItems(n, c) > MaxItems {
-		return refuse(Limit, "namespace %s has %d items, the limit is %d", n.Name, n.Items, MaxItems)
-	}
-	after, whole := n.Bytes+c.Total(), n.Bytes-n.ChunkedBytes+uint64(c.Size())
-	if after <= MaxNamespaceBytes && whole <= MaxWholeBytes {
-		return Result{Code: OK}
-	}
-	less, lessWhole := d.replaced(n, c)
-	after -= less
-	if after > MaxNamespaceBytes {
-		return refuse(Limit, "namespace %s holds %d bytes and would hold %d, the limit is %d", n.Name, n.Bytes, after, MaxNamespaceBytes)
-	}
-	whole -= lessWhole
-	if whole > MaxWholeBytes && whole > n.Bytes-n.ChunkedBytes {
-		return refuse(Limit, "namespace %s would hold %d bytes of values that are not in parts, the limit is %d", n.Name, whole, MaxWholeBytes)
-	}
-	return Result{Code: OK}
+// Outdated returns the first namespace that has changed since it was read, or "".
+func (s *State) Outdated(reads []record.Stamp) string {
+	return s.namespaces.Outdated(reads)
 }
 
-// replaced returns the bytes of the items that a change removes or replaces. whole counts only
-// items that are not in chunks.
-func (d *namespaceStore) replaced(n *NamespaceRecord, c *Delta) (bytes, whole uint64) {
-	count := func(key string) {
-		if it, _, there := d.item(n.Name, key); there {
-			bytes += uint64(len(key)) + it.size()
-			whole += uint64(len(key) + len(it.Value))
-		}
+// Item returns the value of an item and the version that last changed it. The value is nil if
+// there is no such item. Item joins the chunks of a large value.
+func (s *State) Item(ns, key string) (value []byte, version uint64) {
+	it, version, there := s.namespaces.Item(ns, key)
+	if !there {
+		return nil, 0
 	}
-	for _, k := range c.Delete {
-		count(k)
-	}
-	for i := range c.Put {
-		if k := c.Put[i].Key; !slices.Contains(c.Delete, k) {
-			count(k)
-		}
-	}
-	return bytes, whole
+	return s.namespaces.JoinChunks(&it), version
 }
 
-// newItems returns the number of put items that the namespace does not have yet.
-func (d *namespaceStore) newItems(n *NamespaceRecord, c *Delta) (count uint64) {
-	for _, it := range c.Put {
-		if d.rec.Get(itemKey(n.Name, it.Key)) == nil {
-			count++
-		}
-	}
-	return count
+// Items calls fn for the items of a namespace that changed after version since, by key. It
+// joins the chunks of large values; StoredItems does not.
+func (s *State) Items(ns string, since uint64, fn func(key string, value []byte, version uint64)) {
+	s.StoredItems(ns, since, func(it record.Item, v uint64) { fn(it.Key, s.namespaces.JoinChunks(&it), v) })
 }
 
-// apply makes the next version of a namespace from the delta of a task. The delta must have been checked.
-func (d *namespaceStore) apply(n *NamespaceRecord, task string, c *Delta, now int64) {
-	if !n.Exists() {
-		sorted.Put(&d.existing, n.Name, struct{}{})
-	}
-	before := n.size()
-	n.Version++
-	n.Changed = d.changeTime(now)
-	u := &undo{made: now, task: task, complete: !d.skipsUndo, skipped: d.skipsUndo}
-	for _, k := range c.Delete {
-		if old, _, there := d.item(n.Name, k); there {
-			u.addPrevious(old)
-			d.rec.Delete(itemKey(n.Name, k))
-			n.countItem(&old, -1)
-			d.chunks.unpin(old.Manifest)
-			n.Cleared = n.Version
-		}
-	}
-	for i := range c.Put {
-		it := &c.Put[i]
-		d.chunks.pin(it.Manifest)
-		old, _, there := d.item(n.Name, it.Key)
-		if there {
-			n.countItem(&old, -1)
-			d.chunks.unpin(old.Manifest)
-		} else {
-			old = Item{Key: it.Key}
-		}
-		u.addPrevious(old)
-		n.countItem(it, 1)
-		d.rec.Put(itemKey(n.Name, it.Key), it.record(n.Version))
-	}
-	d.changedBytes += uint64(c.Size() + u.size + (u.changed+1)*recordBytes)
-	d.addUndo(n, u)
-	d.usage.countSize(n, before)
-	d.touch(n)
+// Stored returns an item and the version that last changed it. It does not join the chunks of a
+// large value.
+func (s *State) Stored(ns, key string) (it record.Item, version uint64, there bool) {
+	return s.namespaces.Item(ns, key)
 }
 
-// countItem adds an item to the sizes of the namespace (sign 1) or subtracts it (-1).
-func (n *NamespaceRecord) countItem(it *Item, sign int64) {
-	n.Items += uint64(sign)
-	n.Bytes += uint64(sign * int64(uint64(len(it.Key))+it.size()))
-	if it.Manifest != nil {
-		n.ChunkedBytes += uint64(sign * int64(it.Manifest.Size))
-	}
+// StoredItems calls fn for the items of a namespace that changed after version since, by key.
+// It does not join the chunks of large values.
+func (s *State) StoredItems(ns string, since uint64, fn func(it record.Item, version uint64)) {
+	s.namespaces.EachItem(ns, since, fn)
 }
 
-// plan returns the change that a task of the kind Patch, PatchChunks or Restore asks for.
-func (d *namespaceStore) plan(n *NamespaceRecord, t *TaskRecord, level uint64) (Delta, Result) {
-	if t.Kind == Restore {
-		return d.planRestore(n, t, level)
-	}
-	return d.planPatch(n, t, level)
+// FirstKey returns the key that sorts first among the items of a namespace, or "" if it has none.
+func (s *State) FirstKey(ns string) (key string) {
+	prefix := namespaces.ItemKey(ns, "")
+	s.namespaces.Rec.Scan(prefix, "", func(k string, _ []byte) bool {
+		key = k[len(prefix):]
+		return false
+	})
+	return key
 }
 
-// planPatch returns the change in the body of a task if its conditions hold.
-func (d *namespaceStore) planPatch(n *NamespaceRecord, t *TaskRecord, level uint64) (Delta, Result) {
-	c, err := DecodeDelta(t.Body)
-	if err != nil || c.HasChunks() != (t.Kind == PatchChunks) {
-		return Delta{}, refuse(Invalid, "the patch is malformed")
-	}
-	if r := c.check(MaxImportBytes, level); r.Code != OK {
-		return Delta{}, r
-	}
-	if r := d.changeFits(n, &c); r.Code != OK {
-		return Delta{}, r
-	}
-	if c.At == 1 && n.Exists() {
-		return Delta{}, refuse(Conflict, "namespace %s exists", n.Name)
-	}
-	if !d.conditionsHold(n, &c) {
-		return Delta{}, refuse(Conflict, "the namespace was changed meanwhile")
-	}
-	return c, Result{Code: OK}
+// History returns the kept versions of a namespace, the newest first.
+func (s *State) History(ns string) []record.Version {
+	return s.namespaces.History(ns)
 }
 
-// conditionsHold reports whether a namespace is as a delta requires it.
-func (d *namespaceStore) conditionsHold(n *NamespaceRecord, c *Delta) bool {
-	for _, it := range c.Require {
-		is, _, there := d.item(n.Name, it.Key)
-		if there != (it.Value != nil) || there && !d.hasPrefix(&is, it.Value) {
-			return false
-		}
-	}
-	return c.At == 0 || c.At == n.Version+1
+// ChangedItems returns up to limit items for each version in History.
+func (s *State) ChangedItems(ns string, limit int) []namespaces.VersionItems {
+	return s.namespaces.ChangedItems(ns, limit)
 }
 
-// clear removes the items and the history of a namespace, and ends its placement.
-func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
-	if n.Exists() {
-		d.retireStamp(n, now, level)
-		sorted.Delete(&d.existing, n.Name)
-		if watcher, ok := d.rec.(removalWatcher); ok {
-			watcher.NamespaceRemoved(n.Name)
-		}
-	}
-	d.removeTrail(n)
-	keys := d.variableUseKeys(n.Name, level)
-	var held []Item
-	d.rec.Scan(itemKey(n.Name, ""), "", func(k string, rec []byte) bool {
-		keys = append(keys, k)
-		d.changedBytes += uint64(len(rec) + recordBytes)
-		if rec[0] == partsVersion {
-			it, _ := readItem(rec)
-			held = append(held, it)
+// A request is open until its reply has succeeded. The fields of its sender usually record that it waits,
+// as in State == "charging", but the reply is no item. A copy of these fields would wait for ever. So
+// each task that separates the fields from the replies names the requests in its remark.
+
+// OpenRequests returns the number of requests whose replies a namespace still wants, and the titles of
+// the first ones. It names a request only if isVisible accepts its reply.
+func (s *State) OpenRequests(namespace string, isVisible func(reply *record.Task) bool) (count int, titles []string) {
+	var first []string
+	s.rec.Scan(record.TieKey(namespace, record.ReplyName("")), "", func(_ string, b []byte) bool {
+		count++
+		if count <= kinds.NamedTimers {
+			first = append(first, string(b[1:]))
 		}
 		return true
 	})
-	d.rec.Scan("u/"+n.Name+"/", "", func(k string, rec []byte) bool {
-		keys = append(keys, k)
-		d.changedBytes += uint64(len(rec) + recordBytes)
-		if rec[0] == partsVersion {
-			held = append(held, mustUndo(rec).previous...)
+	for _, id := range first {
+		if reply := s.Task(id); reply != nil && isVisible(reply) {
+			titles = append(titles, kinds.RequestTitle(reply.Tie().Request, reply.Method()))
 		}
-		return true
-	})
-	for _, k := range keys {
-		d.rec.Delete(k)
 	}
-	for i := range held {
-		d.chunks.unpin(held[i].Manifest)
+	return count, titles
+}
+
+// requestList describes the open requests of a namespace for the remark of a task, or returns "".
+func (s *State) requestList(t *record.Task, namespace string) string {
+	if s.Level < since.ReportedRequests || s.retention.Ties().Count(namespace) == 0 {
+		return ""
 	}
-	before := n.size()
-	n.Version, n.Items, n.Bytes, n.ChunkedBytes, n.Cleared = 0, 0, 0, 0, 0
-	d.usage.countSize(n, before)
-	n.Worker, n.Incarnation = "", 0
-	d.touch(n)
+	return kinds.RequestList(s.OpenRequests(namespace, func(reply *record.Task) bool { return s.access.Reaches(t, reply, s.moment()) }))
+}
+
+// remarkOnEndedRequests names the open requests of a namespace that a task is about to remove.
+func (s *State) remarkOnEndedRequests(t *record.Task, namespace string) {
+	if list := s.requestList(t, namespace); list != "" {
+		t.AddRemark("the removal of %s ends only the replies to its %s", namespace, list)
+	}
+}
+
+// remarkOnRequests names the requests that do not fit the content which a Restore or a Fork is about to write.
+func (s *State) remarkOnRequests(t *record.Task) {
+	switch t.Kind {
+	case record.Fork:
+		original := wire.NewReader(t.Body).String()
+		if list := s.requestList(t, original); list != "" {
+			t.AddRemark("the copy %s gets no replies, but %s has %s", t.Namespace, original, list)
+		}
+	case record.Restore:
+		s.remarkOnUndoneReplies(t)
+	default:
+		return
+	}
+	if list := s.requestList(t, t.Namespace); list != "" {
+		t.AddRemark("the new content of %s still gets the replies to %s", t.Namespace, list)
+	}
+}
+
+// remarkOnUndoneReplies names the replies whose changes a Restore takes back.
+func (s *State) remarkOnUndoneReplies(t *record.Task) {
+	if s.Level < since.ReportedRequests {
+		return
+	}
+	restored, inDoubt := wire.NewReader(t.Body).Uint(), false
+	n := s.namespaces.Get(t.Namespace)
+	if id := t.UndoneStep(s.Level); id != "" {
+		l := s.namespaces.TrailOf(n)
+		restored = l.Steps[loops.EntryToUndo(l, s.steps.Find(id))].Base
+	}
+	if n.Version-restored > record.HistoryVersions {
+		restored, inDoubt = n.Version-record.HistoryVersions, true
+	}
+	for v := n.Version; v > restored; v-- {
+		switch maker := s.Task(s.namespaces.UndoOf(t.Namespace, v).Task); {
+		case maker == nil || !s.access.Reaches(t, maker, s.moment()):
+			inDoubt = true
+		case maker.Source() == source.Reply:
+			t.AddRemark("the restore undoes the reply to request %s, which does not come again", kinds.RequestTitle(maker.Tie().Request, maker.Method()))
+		}
+	}
+	if inDoubt && s.DeploymentOf(t.Namespace) != nil {
+		t.AddRemark("if the restored content of %s waits for the reply to a request, that reply does not come again", t.Namespace)
+	}
+}
+
+// LoadNamespaces returns a state that answers only queries about the content of the named namespaces,
+// and Part. Nodes use it for the records of an earlier log index. Errors are those of Load.
+func LoadNamespaces(rec record.Records, names []string) (*State, error) {
+	blobs := blobs.NewBlobStore(rec)
+	s := &State{rec: rec, blobs: blobs, namespaces: namespaces.NewNamespaceStore(rec, blobs.Chunks)}
+	for _, name := range names {
+		if b := rec.Get("n/" + name); b != nil {
+			if err := s.namespaces.Load(b); err != nil {
+				return nil, fmt.Errorf("namespace %s: %w", name, err)
+			}
+		}
+	}
+	return s, nil
+}
+
+// Moment returns the present Moment. Its time grows with the groups of the running loops.
+func (s *State) Moment() *record.ScanMoment {
+	m := &record.ScanMoment{Clock: s.Clock, Exposed: map[string]bool{}}
+	for name := range s.steps.Steered { // sorted below
+		if s.gate.Exposes(name) {
+			m.Exposed[name] = true
+		}
+		if !s.namespaces.GetOrEmpty(name).Exists() { // it stays for readers until its round ends
+			m.Removed = append(m.Removed, name)
+		}
+	}
+	slices.Sort(m.Removed)
+	return m
+}
+
+// recordsOfMoment are the Records of an earlier log index. Moment returns nil unless a scan holds that index.
+type recordsOfMoment interface {
+	Moment() *record.ScanMoment
+}
+
+// exposure returns the function that tells which members of loops show the middle of a round. The answers of a scan
+// must not change between its pages, so they come from its Moment.
+func exposure(rec record.Records, membership func(string) Membership) func(name string) bool {
+	if past, ok := rec.(recordsOfMoment); ok && past.Moment() != nil {
+		return func(name string) bool { return past.Moment().Exposed[name] }
+	}
+	return func(name string) bool { return membership(name).isExposed }
+}
+
+// AfterRounds returns a view in which each named member of a running loop has its content after the last
+// whole round. The view answers only queries about the content of these namespaces.
+//
+// s may be nil, or come from LoadNamespaces. Such a state knows no loops, so the caller passes the method
+// Membership of the present state.
+func (s *State) AfterRounds(names []string, membership func(string) Membership) *State {
+	if s == nil {
+		return nil
+	}
+	knowsLoops := s.steps.Open != nil
+	if knowsLoops && len(s.steps.Steered) == 0 {
+		return s
+	}
+	view := s.namespaces.Shown(names, exposure(s.rec, membership))
+	if view == nil {
+		return s
+	}
+	return &State{rec: view.Rec, blobs: s.blobs, namespaces: *view}
 }

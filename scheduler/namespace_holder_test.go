@@ -8,22 +8,25 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // newHolder returns a farm whose only worker w has one slot, and holds the namespaces n0, n1 and so on.
 func newHolder(t *testing.T, level uint64, namespaces, bytes int) *bulk {
 	b := newBulk(t)
-	b.state.Step(&RaiseLevel{level})
+	b.state.Step(&record.RaiseLevel{Level: level})
 	for i := range namespaces {
-		b.complete(fmt.Sprint("n", i), Delta{Put: []Item{{Key: "v/x", Manifest: b.manifest(bytes / chunk.MaxBytes)}}})
+		b.complete(fmt.Sprint("n", i), record.Delta{Put: []record.Item{{Key: "v/x", Manifest: b.manifest(bytes / chunk.MaxBytes)}}})
 	}
 	return b
 }
 
-func (b *bulk) start(ns string) *TaskRecord {
+func (b *bulk) start(ns string) *record.Task {
 	b.tasks++
 	id := fmt.Sprint("t", b.tasks)
-	b.state.Step(&Submit{ID: id, Namespace: ns, Kind: Run})
+	b.state.Step(&record.Submit{ID: id, Namespace: ns, Kind: record.Run})
 	return b.state.Task(id)
 }
 
@@ -31,13 +34,13 @@ func TestLargeNamespaceWaitsForItsHolder(t *testing.T) {
 	for _, c := range []struct {
 		level        uint64
 		bytes, stays int
-	}{{stayingNamespaces, 30 << 20, maxStays}, {stayingNamespaces, 512 << 10, 0}, {stayingNamespaces - 1, 30 << 20, 0}} {
+	}{{since.StayingNamespaces, 30 << 20, namespaces.MaxStays}, {since.StayingNamespaces, 512 << 10, 0}, {since.StayingNamespaces - 1, 30 << 20, 0}} {
 		b := newHolder(t, c.level, 1, c.bytes)
 		b.start("")
-		b.state.Step(&WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
+		b.state.Step(&record.WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
 		x, stays := b.start("n0"), 0
 		for ; x.Worker == "w" && stays < 10; stays++ {
-			b.state.Step(&Return{Worker: "w", Incarnation: 1, Attempts: []AttemptRef{{x.ID, x.Attempt}}})
+			b.state.Step(&record.Return{Worker: "w", Incarnation: 1, Attempts: []record.AttemptRef{{Task: x.ID, Number: x.Attempt}}})
 		}
 		if stays != c.stays || x.Worker != "idle" {
 			t.Errorf("%+v: the task has waited %d times, and runs on %q", c, stays, x.Worker)
@@ -46,10 +49,10 @@ func TestLargeNamespaceWaitsForItsHolder(t *testing.T) {
 }
 
 func TestSmallerNamespaceStaysFromItsLevel(t *testing.T) {
-	for level, want := range map[uint64]string{smallerStays - 1: "idle", smallerStays: "w"} {
+	for level, want := range map[uint64]string{since.SmallerStays - 1: "idle", since.SmallerStays: "w"} {
 		b := newHolder(t, level, 0, 0)
 		b.start("")
-		b.state.Step(&WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
+		b.state.Step(&record.WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
 		if x := b.start("first"); x.Worker != want { // newBulk has given it 512 KiB
 			t.Errorf("at level %d the task goes to %q, want %q", level, x.Worker, want)
 		}
@@ -57,26 +60,26 @@ func TestSmallerNamespaceStaysFromItsLevel(t *testing.T) {
 }
 
 func TestRaisedLevelCountsSmallerNamespaces(t *testing.T) {
-	b := newHolder(t, smallerStays-1, 3, 512<<10)
-	b.complete("small", Delta{Put: []Item{{Key: "v/x", Value: make([]byte, 200<<10)}}})
+	b := newHolder(t, since.SmallerStays-1, 3, 512<<10)
+	b.complete("small", record.Delta{Put: []record.Item{{Key: "v/x", Value: make([]byte, 200<<10)}}})
 	check := func(when string, want int64) {
 		t.Helper()
 		b.state.Settle()
 		for name, s := range map[string]*State{"applied": b.state, "loaded": mustLoad(b.state.rec)} {
-			if got := s.namespaces.largeOn[holderKey{"w", 1}]; got != want {
+			if got := s.namespaces.LargeOn[record.HolderKey{Worker: "w", Incarnation: 1}]; got != want {
 				t.Errorf("%s the raise, the %s state counts %d large namespaces, want %d", when, name, got, want)
 			}
 		}
 	}
 	check("before", 0)
-	b.state.Step(&RaiseLevel{smallerStays})
+	b.state.Step(&record.RaiseLevel{Level: since.SmallerStays})
 	check("after", 4) // with the namespace of newBulk
 }
 
 func TestLargeNamespaceLeavesDrainingHolder(t *testing.T) {
-	b := newHolder(t, stayingNamespaces, 1, 30<<20)
-	b.state.Step(&WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
-	b.state.Step(&DrainWorker{Worker: "w", Drain: true})
+	b := newHolder(t, since.StayingNamespaces, 1, 30<<20)
+	b.state.Step(&record.WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
+	b.state.Step(&record.DrainWorker{Worker: "w", Drain: true})
 	if x := b.start("n0"); x.Worker != "idle" {
 		t.Errorf("the task runs on %q", x.Worker)
 	}
@@ -86,28 +89,28 @@ func TestLargeNamespaceLeavesDrainingHolder(t *testing.T) {
 func TestLargeNamespacesSpreadAndStay(t *testing.T) {
 	for seed, took := range []int64{5e6, 30e6, 200e6} {
 		rnd := rand.New(rand.NewPCG(uint64(seed), 0))
-		b := newHolder(t, stayingNamespaces, 8, 30<<20)
-		b.state.Step(&WorkerUp{Worker: "x", Incarnation: 1, Slots: 1})
-		b.state.Step(&WorkerUp{Worker: "y", Incarnation: 1, Slots: 1})
+		b := newHolder(t, since.StayingNamespaces, 8, 30<<20)
+		b.state.Step(&record.WorkerUp{Worker: "x", Incarnation: 1, Slots: 1})
+		b.state.Step(&record.WorkerUp{Worker: "y", Incarnation: 1, Slots: 1})
 		before := b.state.Epoch
 		for range 30 {
 			for _, i := range rnd.Perm(8) {
 				b.start(fmt.Sprint("n", i))
 			}
-			for len(b.state.tasks.byID) > 0 {
-				running := b.state.live.where(func(x *TaskRecord) bool { return x.State == Running })
+			for len(b.state.tasks.ByID) > 0 {
+				running := b.state.live.Where(func(x *record.Task) bool { return x.State == record.Running })
 				x := running[rnd.IntN(len(running))]
-				b.state.Step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, BaseVersion: 1, Status: Success, Duration: took})
+				b.state.Step(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, BaseVersion: 1, Status: record.Success, Duration: took})
 			}
 			b.state.Settle()
-			counted := b.state.namespaces.largeOn
+			counted := b.state.namespaces.LargeOn
 			b.state = mustLoad(b.state.rec)
-			if !maps.Equal(counted, b.state.namespaces.largeOn) {
-				t.Fatalf("the state has counted %v, and after loading %v", counted, b.state.namespaces.largeOn)
+			if !maps.Equal(counted, b.state.namespaces.LargeOn) {
+				t.Fatalf("the state has counted %v, and after loading %v", counted, b.state.namespaces.LargeOn)
 			}
 		}
-		held := b.state.namespaces.largeOn
-		if moves := b.state.Epoch - before; moves > 8 || max(held[holderKey{"w", 1}], held[holderKey{"x", 1}], held[holderKey{"y", 1}]) != 3 {
+		held := b.state.namespaces.LargeOn
+		if moves := b.state.Epoch - before; moves > 8 || max(held[record.HolderKey{Worker: "w", Incarnation: 1}], held[record.HolderKey{Worker: "x", Incarnation: 1}], held[record.HolderKey{Worker: "y", Incarnation: 1}]) != 3 {
 			t.Errorf("steps of %d ns: after %d moves the workers hold %v", took, moves, held)
 		}
 	}
@@ -117,31 +120,31 @@ func TestLargeVariableNeedsItsLevel(t *testing.T) {
 	for _, c := range []struct {
 		level uint64
 		bytes int
-		want  TaskState
+		want  record.TaskState
 	}{
-		{LargeVariables - 1, earlyValueBytes + chunk.MaxBytes, Failed},
-		{LargeVariables, MaxValueBytes, Succeeded},
-		{LargeVariables, MaxValueBytes + chunk.MaxBytes, Failed},
+		{since.LargeVariables - 1, record.EarlyValueBytes + chunk.MaxBytes, record.Failed},
+		{since.LargeVariables, record.MaxValueBytes, record.Succeeded},
+		{since.LargeVariables, record.MaxValueBytes + chunk.MaxBytes, record.Failed},
 	} {
 		b := newHolder(t, c.level, 0, 0)
-		if x := b.complete("n", Delta{Put: []Item{{Key: "v/x", Manifest: b.manifest(c.bytes / chunk.MaxBytes)}}}); x.State != c.want {
+		if x := b.complete("n", record.Delta{Put: []record.Item{{Key: "v/x", Manifest: b.manifest(c.bytes / chunk.MaxBytes)}}}); x.State != c.want {
 			t.Errorf("%+v: %s %q", c, x.State, x.Causes)
 		}
 	}
 }
 
 func TestEarlyWorkerGetsNoLargeVariable(t *testing.T) {
-	if x := newHolder(t, LargeVariables, 1, earlyVariableBytes).start("n0"); x.Worker != "w" {
+	if x := newHolder(t, since.LargeVariables, 1, record.EarlyVariableBytes).start("n0"); x.Worker != "w" {
 		t.Errorf("with a variable that every worker can load, the task is %s", x.State)
 	}
-	b := newHolder(t, LargeVariables, 1, earlyVariableBytes+chunk.MaxBytes)
+	b := newHolder(t, since.LargeVariables, 1, record.EarlyVariableBytes+chunk.MaxBytes)
 	id := b.start("n0").ID
 	b.state.Settle()
 	b.state = mustLoad(b.state.rec)
-	if x := b.state.Task(id); x.State != Queued || x.placing.Served() {
-		t.Fatalf("the task is %s, and served: %v", x.State, x.placing.Served())
+	if x := b.state.Task(id); x.State != record.Queued || x.Placing.Served() {
+		t.Fatalf("the task is %s, and served: %v", x.State, x.Placing.Served())
 	}
-	b.state.Step(&WorkerUp{Worker: "x", Incarnation: 1, Slots: 1, Has: []string{kinds.LevelCapability(LargeVariables)}})
+	b.state.Step(&record.WorkerUp{Worker: "x", Incarnation: 1, Slots: 1, Has: []string{kinds.LevelCapability(since.LargeVariables)}})
 	if x := b.state.Task(id); x.Worker != "x" {
 		t.Errorf("the task runs on %q", x.Worker)
 	}

@@ -14,30 +14,32 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/scheduler/internal/sorted"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestFullestAgainstAMap(t *testing.T) {
-	rnd, f, model := rand.New(rand.NewPCG(1, 2)), fullest{limit: 10}, map[string]uint64{}
-	token := &Token{Grant: Grant{Namespaces: []string{"b*"}}}
+	rnd, f, model := rand.New(rand.NewPCG(1, 2)), record.Fullest{Limit: 10}, map[string]uint64{}
+	token := &record.Token{Grant: record.Grant{Namespaces: []string{"b*"}}}
 	for range 5000 {
 		name, to := []string{"a1", "a2", "b1", "b2"}[rnd.IntN(4)], rnd.Uint64N(1+rnd.Uint64N(11))
-		f.move(name, model[name], to)
+		f.Move(name, model[name], to)
 		model[name] = to
 
-		whole, seen := Usage("l", 0, 10), Usage("l", 0, 10)
+		whole, seen := record.Usage("l", 0, 10), record.Usage("l", 0, 10)
 		for name, used := range model {
-			whole.add(name, used)
+			whole.Add(name, used)
 			if name[0] == 'b' && used > 5 {
-				seen.add(name, used)
+				seen.Add(name, used)
 			}
 		}
 		if whole.Used <= 5 {
 			whole.Object = ""
 		}
-		if got := f.usage("l", nil); got != whole {
+		if got := f.Usage("l", nil); got != whole {
 			t.Fatalf("the usage of %v is %+v, want %+v", model, got, whole)
 		}
-		if got := f.usage("l", token); got != seen {
+		if got := f.Usage("l", token); got != seen {
 			t.Fatalf("a token sees the usage of %v as %+v, want %+v", model, got, seen)
 		}
 	}
@@ -47,8 +49,8 @@ func TestFullestAgainstAMap(t *testing.T) {
 func checkIndexes(s *State) error {
 	want := map[string]uint64{}
 	add := func(limit string, used uint64) { want[limit] = max(want[limit], used) }
-	var existing []*NamespaceRecord
-	for _, name := range slices.Sorted(maps.Keys(s.namespaces.byName)) {
+	var existing []*record.Namespace
+	for _, name := range slices.Sorted(maps.Keys(s.namespaces.ByName)) {
 		n := s.Namespace(name)
 		add("namespace_tasks", uint64(n.Queue()))
 		add("namespace_items", n.Items)
@@ -58,7 +60,7 @@ func checkIndexes(s *State) error {
 			existing = append(existing, n)
 		}
 	}
-	for _, list := range s.blocked.byNamespace {
+	for _, list := range s.blocked.ByNamespace {
 		add("namespace_blocked_tasks", uint64(len(list)))
 	}
 	for _, l := range s.namespaceUsages(nil) {
@@ -77,7 +79,7 @@ func TestIndexesOfNamespaces(t *testing.T) {
 		s := mustLoad(plainRecords{})
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.share()
-		s.Step(&RaiseLevel{rapid.Uint64Range(Transactions, NewestLevel).Draw(t, "level")})
+		s.Step(&record.RaiseLevel{Level: rapid.Uint64Range(since.Transactions, record.NewestLevel).Draw(t, "level")})
 		for i := range 200 {
 			s.Advance(g.advance())
 			c := g.command()
@@ -117,12 +119,12 @@ func orderName(i int) string { return fmt.Sprintf("order-%07d", i) }
 func recordsOfOrders(count int) *orderedRecords {
 	rec := &orderedRecords{}
 	s := mustLoad(rec)
-	s.Step(&RaiseLevel{NewestLevel})
-	s.Step(&WorkerUp{Worker: "n1", Incarnation: 1, Slots: 1})
+	s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+	s.Step(&record.WorkerUp{Worker: "n1", Incarnation: 1, Slots: 1})
 	s.Settle()
 	for i := range count {
-		n := NamespaceRecord{Name: orderName(i), Version: 1, Worker: "n1", Incarnation: 1, Items: 3, Bytes: uint64(100 + i%1000)}
-		rec.Put("n/"+n.Name, n.append(nil))
+		n := record.Namespace{Name: orderName(i), Version: 1, Worker: "n1", Incarnation: 1, Items: 3, Bytes: uint64(100 + i%1000)}
+		rec.Put("n/"+n.Name, n.Append(nil))
 	}
 	return rec
 }
@@ -133,22 +135,22 @@ var operationsAmongOrders = []struct {
 	do   func(s *State)
 }{
 	{"status", func(s *State) { s.LimitUsages() }},
-	{"status-with-patterns", func(s *State) { s.LimitUsagesSeenBy(&Token{Grant: Grant{Namespaces: []string{"x*"}}}) }},
+	{"status-with-patterns", func(s *State) { s.LimitUsagesSeenBy(&record.Token{Grant: record.Grant{Namespaces: []string{"x*"}}}) }},
 	{"list-1000", func(s *State) { s.Namespaces(orderName(0), 1000) }},
 	{"remove-and-create", func(s *State) {
 		s.Step(dropOf(orderName(0)).CommitTask(fmt.Sprint("t", s.Order)))
-		s.Step((&Access{Writes: []Write{writeOf(orderName(0), 1)}}).CommitTask(fmt.Sprint("t", s.Order)))
+		s.Step((&record.Access{Writes: []record.Write{writeOf(orderName(0), 1)}}).CommitTask(fmt.Sprint("t", s.Order)))
 	}},
 	{"lose-and-return", func(s *State) {
-		s.Step(&WorkerLost{Worker: "n1", Incarnation: 1})
-		s.Step(&WorkerUp{Worker: "n1", Incarnation: 1, Slots: 1})
+		s.Step(&record.WorkerLost{Worker: "n1", Incarnation: 1})
+		s.Step(&record.WorkerUp{Worker: "n1", Incarnation: 1, Slots: 1})
 	}},
 	{"drain", func(s *State) {
-		s.Step(&DrainWorker{Worker: "n1", Drain: true})
-		s.Step(&DrainWorker{Worker: "n1"})
+		s.Step(&record.DrainWorker{Worker: "n1", Drain: true})
+		s.Step(&record.DrainWorker{Worker: "n1"})
 	}},
 	{"tick", func(s *State) {
-		s.Advance(s.Clock + second)
+		s.Advance(s.Clock + record.Second)
 		s.NextDeadline()
 	}},
 }
@@ -156,11 +158,11 @@ var operationsAmongOrders = []struct {
 // The state has a namespace without a record, so a visit of all namespaces panics.
 func TestNothingVisitsAllNamespaces(t *testing.T) {
 	s := mustLoad(recordsOfOrders(2000))
-	s.namespaces.byName[orderName(1999)] = nil
+	s.namespaces.ByName[orderName(1999)] = nil
 	for _, op := range operationsAmongOrders {
 		s.Settle()
 		op.do(s)
-		if n := len(s.namespaces.dirty); n > 2 {
+		if n := len(s.namespaces.Dirty); n > 2 {
 			t.Errorf("%s has changed %d namespaces", op.name, n)
 		}
 	}

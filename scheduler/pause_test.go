@@ -12,26 +12,30 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/internal/work/warning/waiting"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // restorePaused restores the state of a scene with a pause, a day later, and connects a worker.
 func (s *scene) restorePaused() {
 	s.t.Helper()
-	s.do(&FoundCluster{"old"})
+	s.do(&record.FoundCluster{Cluster: "old"})
 	s.reload()
-	s.now += 24 * 3600 * second
+	s.now += 24 * 3600 * record.Second
 	c := refounding(s.now)
 	c.Paused = true
 	if err := s.state.Refound(c); err != nil {
 		s.t.Fatal(err)
 	}
 	s.reload()
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 9, Slots: 8, Has: []string{"level:9"}})
+	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 9, Slots: 8, Has: []string{"level:9"}})
 }
 
 // usePortionsOfOneTask lets each entry change one task in each chore.
 func (s *State) usePortionsOfOneTask() {
-	s.Step(&SetMemory{Bytes: portionPart * (taskMemory - 1), Node: "n1"})
+	s.Step(&record.SetMemory{Bytes: active.PortionPart * (record.TaskMemory - 1), Node: "n1"})
 }
 
 // catchUp applies the entries that the leader would propose at once, and returns their number. It
@@ -51,7 +55,7 @@ func changeBesidesTime(before, after plainRecords) error {
 	all := maps.Clone(before)
 	maps.Copy(all, after)
 	for key := range all {
-		followsTime := key == "m" || key == pendingKey || strings.HasPrefix(key, "K/")
+		followsTime := key == "m" || key == active.PendingKey || strings.HasPrefix(key, "K/")
 		if !followsTime && !bytes.Equal(before[key], after[key]) {
 			return fmt.Errorf("record %q has changed from %q to %q", key, before[key], after[key])
 		}
@@ -60,14 +64,14 @@ func changeBesidesTime(before, after plainRecords) error {
 }
 
 // randomBackup returns a traffic whose state has any level, and often unfinished chores.
-func randomBackup(t *rapid.T) (g *traffic, next func() Command) {
+func randomBackup(t *rapid.T) (g *traffic, next func() record.Command) {
 	s := mustLoad(plainRecords{})
-	s.Step(&FoundCluster{"old"})
+	s.Step(&record.FoundCluster{Cluster: "old"})
 	g = newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 	next = g.command
 	kind := rapid.IntRange(0, 4).Draw(t, "traffic")
 	if kind > 1 {
-		s.Step(&RaiseLevel{recordedSteps})
+		s.Step(&record.RaiseLevel{Level: since.RecordedSteps})
 		s.usePortionsOfOneTask()
 	}
 	switch kind {
@@ -90,7 +94,7 @@ func restoreAt(t *rapid.T, backup plainRecords, now int64, paused bool) *State {
 	s, c := mustLoad(maps.Clone(backup)), refounding(now)
 	c.Paused = paused
 	if !paused {
-		s.Step(&RaiseLevel{FloorLevel})
+		s.Step(&record.RaiseLevel{Level: record.FloorLevel})
 	}
 	if err := s.Refound(c); err != nil {
 		t.Fatal(err)
@@ -102,14 +106,14 @@ func TestTimeChangesNothingInAPause(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g, _ := randomBackup(t)
 		backup := g.s.settled()
-		s := restoreAt(t, backup, g.s.Today()+rapid.Int64Range(0, 2*Retention).Draw(t, "gap"), true)
-		for id, x := range g.s.tasks.byID {
-			if now := s.Task(id); x.State == Queued && !x.Cancelling && now.State != Queued {
+		s := restoreAt(t, backup, g.s.Today()+rapid.Int64Range(0, 2*record.Retention).Draw(t, "gap"), true)
+		for id, x := range g.s.tasks.ByID {
+			if now := s.Task(id); x.State == record.Queued && !x.Cancelling && now.State != record.Queued {
 				t.Fatalf("the restore has changed task %s to %+v", id, now)
 			}
 		}
 		before := s.settled()
-		for _, jump := range rapid.SliceOfN(rapid.Int64Range(0, 2*Retention), 1, 5).Draw(t, "jumps") {
+		for _, jump := range rapid.SliceOfN(rapid.Int64Range(0, 2*record.Retention), 1, 5).Draw(t, "jumps") {
 			s.Advance(s.Clock + jump)
 			if err := changeBesidesTime(before, s.settled()); err != nil {
 				t.Fatal(err)
@@ -120,11 +124,11 @@ func TestTimeChangesNothingInAPause(t *testing.T) {
 			s = mustLoad(s.settled())
 		}
 		afterOutage := restoreAt(t, backup, s.Today(), false)
-		s.Step(&EndPause{})
+		s.Step(&record.EndPause{})
 		if s.catchUp() < 0 || afterOutage.catchUp() < 0 {
 			t.Fatal("the leader spins")
 		}
-		if got, want := slices.Sorted(maps.Keys(s.tasks.byID)), slices.Sorted(maps.Keys(afterOutage.tasks.byID)); !slices.Equal(got, want) {
+		if got, want := slices.Sorted(maps.Keys(s.tasks.ByID)), slices.Sorted(maps.Keys(afterOutage.tasks.ByID)); !slices.Equal(got, want) {
 			t.Fatalf("after the pause the live tasks are %q, and after an outage %q", got, want)
 		}
 	})
@@ -134,7 +138,7 @@ func TestTimeChangesNothingInAPause(t *testing.T) {
 func TestCommandsInAPause(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g, next := randomBackup(t)
-		s := restoreAt(t, g.s.settled(), g.s.Today()+second, true)
+		s := restoreAt(t, g.s.settled(), g.s.Today()+record.Second, true)
 		s.usePortionsOfOneTask()
 		g.s, g.now = s, s.Clock
 		twins := []*twin{s.twin()}
@@ -142,15 +146,15 @@ func TestCommandsInAPause(t *testing.T) {
 			now, c := g.advance(), next()
 			switch {
 			case i == 60:
-				c = &EndPause{}
+				c = &record.EndPause{}
 			case g.one(4):
-				c = &Cancel{ID: g.task()}
+				c = &record.Cancel{ID: g.task()}
 			case g.one(8):
-				c = &Submit{ID: fmt.Sprint("drop", i), Namespace: fmt.Sprint("n", g.rnd.IntN(3)), Kind: Drop}
+				c = &record.Submit{ID: fmt.Sprint("drop", i), Namespace: fmt.Sprint("n", g.rnd.IntN(3)), Kind: record.Drop}
 			}
 			s.Advance(now)
 			r, effects := s.Step(c), s.take()
-			if s.Paused() && (s.workers.running > 0 || mustLoad(s.settled()).catchUp() < 0) {
+			if s.Paused() && (s.workers.Running > 0 || mustLoad(s.settled()).catchUp() < 0) {
 				t.Fatalf("after %T %+v, a task runs or the leader spins: %q", c, c, effects)
 			}
 			for _, w := range twins {
@@ -173,39 +177,39 @@ func TestCommandsInAPause(t *testing.T) {
 
 func TestPauseHoldsWorkUntilItsEnd(t *testing.T) {
 	s := newScene(t, 1) // at the first level
-	s.submit("running", "", Timing{})
-	s.submit("overdue", "", Timing{Within: second})
-	s.submit("timer", "a", Timing{At: s.now + second})
-	s.submit("later", "", Timing{At: s.now + 100*Retention/3})
-	s.do(&Submit{ID: "held", Kind: Run, Options: &TaskOptions{Queue: "q"}})
-	s.do(&SetQueue{Name: "q", Paused: new(true)})
-	s.do(&PutSchedule{Name: "often", CatchUp: CatchUpAll, Next: s.now + second, Task: &Submit{Kind: Run}})
+	s.submit("running", "", record.Timing{})
+	s.submit("overdue", "", record.Timing{Within: record.Second})
+	s.submit("timer", "a", record.Timing{At: s.now + record.Second})
+	s.submit("later", "", record.Timing{At: s.now + 100*record.Retention/3})
+	s.do(&record.Submit{ID: "held", Kind: record.Run, Options: &record.TaskOptions{Queue: "q"}})
+	s.do(&record.SetQueue{Name: "q", Paused: new(true)})
+	s.do(&record.PutSchedule{Name: "often", CatchUp: record.CatchUpAll, Next: s.now + record.Second, Task: &record.Submit{Kind: record.Run}})
 	s.restorePaused()
-	s.wait(Retention)
+	s.wait(record.Retention)
 	for _, id := range []string{"running", "overdue", "timer", "later", "held"} {
-		x := s.wantState(id, Queued)
+		x := s.wantState(id, record.Queued)
 		if r := s.state.WaitReasons().Of(x); r.Code != waiting.FarmPaused || !strings.Contains(s.state.WaitsFor(x), "--unpause") {
 			t.Errorf("task %s waits for %q: %+v", id, s.state.WaitsFor(x), r)
 		}
 	}
 	x, change := s.state.Schedule("often"), logDelta("x")
-	fire := &FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: x.Next + second, Times: []int64{x.Next}}
-	for _, c := range []Command{fire, &Submit{ID: "new", Kind: Run}, &Submit{ID: "set", Namespace: "b", Kind: Patch, Body: change.Encode()},
-		&OpenJob{ID: "j"}, loopOf(1, false), &Retry{ID: "running"}, &ChangeSchedule{Name: x.Name, Change: RunNow, ID: "1"}} {
-		s.refused(c, Limit, "the farm is paused")
+	fire := &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: x.Next + record.Second, Times: []int64{x.Next}}
+	for _, c := range []record.Command{fire, &record.Submit{ID: "new", Kind: record.Run}, &record.Submit{ID: "set", Namespace: "b", Kind: record.Patch, Body: change.Encode()},
+		&record.OpenJob{ID: "j"}, loopOf(1, false), &record.Retry{ID: "running"}, &record.ChangeSchedule{Name: x.Name, Change: record.RunNow, ID: "1"}} {
+		s.refused(c, record.Limit, "the farm is paused")
 	}
 
 	s.reload()
-	if err := s.state.Refound(refounding(s.now)); err != nil || !s.state.Paused() || s.state.Level != FloorLevel {
+	if err := s.state.Refound(refounding(s.now)); err != nil || !s.state.Paused() || s.state.Level != record.FloorLevel {
 		t.Fatalf("the backup of a paused farm gives one at level %d that runs: %v", s.state.Level, err)
 	}
-	s.do(&WorkerUp{Worker: "w", Incarnation: 10, Slots: 8})
-	s.do(&EndPause{})
-	for id, state := range map[string]TaskState{"running": Running, "overdue": Failed, "timer": Running, "later": Queued, "held": Queued} {
+	s.do(&record.WorkerUp{Worker: "w", Incarnation: 10, Slots: 8})
+	s.do(&record.EndPause{})
+	for id, state := range map[string]record.TaskState{"running": record.Running, "overdue": record.Failed, "timer": record.Running, "later": record.Queued, "held": record.Queued} {
 		s.wantState(id, state)
 	}
 	s.reload()
-	s.refused(&EndPause{}, Duplicate, "")
+	s.refused(&record.EndPause{}, record.Duplicate, "")
 	if s.state.NextSchedule() == 0 {
 		t.Error("the schedule does not continue")
 	}
@@ -213,54 +217,54 @@ func TestPauseHoldsWorkUntilItsEnd(t *testing.T) {
 
 func TestRemovalsInAPause(t *testing.T) {
 	s := newStepScene(t)
-	s.do(&OpenJob{ID: "j"})
+	s.do(&record.OpenJob{ID: "j"})
 	for i := range 20 {
-		s.do(&Submit{ID: fmt.Sprint("j.", i), Job: "j", Kind: Run})
+		s.do(&record.Submit{ID: fmt.Sprint("j.", i), Job: "j", Kind: record.Run})
 	}
-	s.submit("dependent", "", Timing{After: []string{"j.0"}, AfterWhen: AllFinished})
+	s.submit("dependent", "", record.Timing{After: []string{"j.0"}, AfterWhen: record.AllFinished})
 	s.do(loopOf(2, false))
 	s.restorePaused()
 	s.state.usePortionsOfOneTask()
-	removeInPortions := func(c Command) {
+	removeInPortions := func(c record.Command) {
 		t.Helper()
-		s.wait(second)
+		s.wait(record.Second)
 		s.do(c)
 		s.reload()
 		if n := s.state.catchUp(); n < 1 || s.state.StillCancels(c) {
 			t.Fatalf("%T has taken %d further entries, and is not complete", c, n)
 		}
 	}
-	removeInPortions(&CancelJob{ID: "j"})
-	s.wantState("j.19", Cancelled)
-	s.wantState("dependent", Queued)
-	s.do(&Cancel{ID: "dependent"})
-	s.do(&RemoveJob{ID: "j"})
+	removeInPortions(&record.CancelJob{ID: "j"})
+	s.wantState("j.19", record.Cancelled)
+	s.wantState("dependent", record.Queued)
+	s.do(&record.Cancel{ID: "dependent"})
+	s.do(&record.RemoveJob{ID: "j"})
 
-	drop := &Submit{ID: "drop", Namespace: "c0", Kind: Drop}
-	s.refused(drop, Limit, `"farm task list --ns c0"`)
-	removeInPortions(&ChangeStep{ID: "l", Change: RemoveStep})
+	drop := &record.Submit{ID: "drop", Namespace: "c0", Kind: record.Drop}
+	s.refused(drop, record.Limit, `"farm task list --ns c0"`)
+	removeInPortions(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
 	s.do(drop)
-	s.wantState("drop", Succeeded)
-	if len(s.state.tasks.byID) > 0 || len(s.state.Loops(nil)) > 0 || s.state.Job("j") != nil || s.state.Namespace("c0") != nil {
-		t.Errorf("the removals have left something, such as the tasks %v", s.state.tasks.byID)
+	s.wantState("drop", record.Succeeded)
+	if len(s.state.tasks.ByID) > 0 || len(s.state.Loops(nil)) > 0 || s.state.Job("j") != nil || s.state.Namespace("c0") != nil {
+		t.Errorf("the removals have left something, such as the tasks %v", s.state.tasks.ByID)
 	}
 }
 
 // The next portion of a removal in the backup may be what has stopped the original farm.
 func TestRemovalOfTheBackupWaitsForARequest(t *testing.T) {
 	s := newStepScene(t)
-	s.do(&OpenJob{ID: "j"})
+	s.do(&record.OpenJob{ID: "j"})
 	for i := range 20 {
-		s.do(&Submit{ID: fmt.Sprint("j.", i), Job: "j", Kind: Run, Delay: second})
+		s.do(&record.Submit{ID: fmt.Sprint("j.", i), Job: "j", Kind: record.Run, Delay: record.Second})
 	}
 	s.state.usePortionsOfOneTask()
-	s.do(&CancelJob{ID: "j"})
+	s.do(&record.CancelJob{ID: "j"})
 	s.restorePaused()
-	s.wait(second)
-	s.wantState("j.19", Queued)
-	s.do(&CancelJob{ID: "j"})
+	s.wait(record.Second)
+	s.wantState("j.19", record.Queued)
+	s.do(&record.CancelJob{ID: "j"})
 	s.state.catchUp()
-	s.wantState("j.19", Cancelled)
+	s.wantState("j.19", record.Cancelled)
 }
 
 func TestLoopRestsInAPause(t *testing.T) {
@@ -271,45 +275,45 @@ func TestLoopRestsInAPause(t *testing.T) {
 		s.do(s.logReport(part.ID))
 	}
 	s.restorePaused()
-	s.wait(Retention)
-	if len(s.state.tasks.byID) > 0 || s.state.NextDeadline() != 0 {
-		t.Fatalf("the loop has the tasks %v, and the next deadline is %d", s.state.tasks.byID, s.state.NextDeadline())
+	s.wait(record.Retention)
+	if len(s.state.tasks.ByID) > 0 || s.state.NextDeadline() != 0 {
+		t.Fatalf("the loop has the tasks %v, and the next deadline is %d", s.state.tasks.ByID, s.state.NextDeadline())
 	}
-	s.do(&EndPause{})
+	s.do(&record.EndPause{})
 	s.runHeads()
 	s.wantLog("c1", "> x x")
 }
 
 func TestWithheldMessageInAPause(t *testing.T) {
 	s := newStepScene(t)
-	s.do(&RaiseLevel{NewestLevel})
-	s.do(&OpenStep{ID: "s", Group: trio})
+	s.do(&record.RaiseLevel{Level: record.NewestLevel})
+	s.do(&record.OpenStep{ID: "s", Group: trio})
 	s.part("s", 0)
 	s.do(s.logReport("s-0", "c1")) // the message waits for the part of c1
 	s.restorePaused()
-	s.wait(Retention) // the step would give up its missing parts
-	drop := &Submit{ID: "drop", Namespace: "c1", Kind: Drop}
-	s.refused(drop, Limit, `"farm task list --ns c1"`)
-	if !s.wantState("s-0/0", Queued).isWithheld() {
+	s.wait(record.Retention) // the step would give up its missing parts
+	drop := &record.Submit{ID: "drop", Namespace: "c1", Kind: record.Drop}
+	s.refused(drop, record.Limit, `"farm task list --ns c1"`)
+	if !s.wantState("s-0/0", record.Queued).IsWithheld() {
 		t.Error("the step has admitted its message")
 	}
-	s.do(&Cancel{ID: "s-0/0"})
+	s.do(&record.Cancel{ID: "s-0/0"})
 	s.do(drop)
-	s.wantState("drop", Succeeded)
+	s.wantState("drop", record.Succeeded)
 }
 
 func TestCancellationInAPauseExpiresNothing(t *testing.T) {
 	s := newStepScene(t)
-	s.submit("kept", "", Timing{Keep: second})
-	s.end("kept", Success)
-	s.do(&OpenJob{ID: "j"})
-	s.do(&Submit{ID: "j.0", Job: "j", Kind: Run})
+	s.submit("kept", "", record.Timing{Keep: record.Second})
+	s.end("kept", record.Success)
+	s.do(&record.OpenJob{ID: "j"})
+	s.do(&record.Submit{ID: "j.0", Job: "j", Kind: record.Run})
 	s.restorePaused()
-	s.wait(2 * Retention)
-	s.do(&CancelJob{ID: "j"})
-	s.wantState("kept", Succeeded)
-	s.wantState("init-c0", Succeeded)
-	s.do(&EndPause{})
+	s.wait(2 * record.Retention)
+	s.do(&record.CancelJob{ID: "j"})
+	s.wantState("kept", record.Succeeded)
+	s.wantState("init-c0", record.Succeeded)
+	s.do(&record.EndPause{})
 	if s.state.Task("kept") != nil || s.state.Task("init-c0") != nil {
 		t.Error("the finished tasks stay after the pause")
 	}
@@ -320,14 +324,14 @@ func TestCorrectionsOfTheCalendarInAPause(t *testing.T) {
 	for _, last := range []int64{0, hour, -hour} {
 		s := newCalendarScene(t, 1)
 		date := s.state.Today() + 30*hour
-		s.submit("timer", "", Timing{At: date, Deadline: date + hour})
+		s.submit("timer", "", record.Timing{At: date, Deadline: date + hour})
 		s.restorePaused()
-		s.do(&SetShift{Shift: 1000 * hour})
+		s.do(&record.SetShift{Shift: 1000 * hour})
 		s.reload()
-		s.do(&SetShift{Shift: last})
+		s.do(&record.SetShift{Shift: last})
 		s.reload()
-		s.do(&EndPause{})
-		x := s.wantState("timer", Queued)
+		s.do(&record.EndPause{})
+		x := s.wantState("timer", record.Queued)
 		if x.NotBefore != date-last || x.Deadline() != date+hour-last {
 			t.Errorf("with the shift %d, the task starts at %d and expires at %d; its date is %d", last, x.NotBefore, x.Deadline(), date)
 		}
@@ -336,21 +340,21 @@ func TestCorrectionsOfTheCalendarInAPause(t *testing.T) {
 
 func TestTokensInAPause(t *testing.T) {
 	s := newSecuredState(t)
-	user := s.create(Grant{Name: "user", Role: RoleRun, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
-	brief := s.create(adminGrant("brief", Fingerprint{}), 3600*second)
-	c := refounding(2 * second)
+	user := s.create(record.Grant{Name: "user", Role: record.RoleRun, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
+	brief := s.create(access.AdminGrant("brief", record.Fingerprint{}), 3600*record.Second)
+	c := refounding(2 * record.Second)
 	c.Paused = true
 	if err := s.state.Refound(c); err != nil {
 		t.Fatal(err)
 	}
-	if at := s.state.NextDeadline(); at != 3601*second {
+	if at := s.state.NextDeadline(); at != 3601*record.Second {
 		t.Fatalf("the next deadline is %d, not the expiry of the token", at)
 	}
-	s.state.Advance(3601 * second)
+	s.state.Advance(3601 * record.Second)
 	if at := s.state.NextDeadline(); at != 0 {
 		t.Errorf("after the expiry, the next deadline is %d", at)
 	}
-	s.want(Denied, brief, &EndPause{})
-	s.want(Denied, user, &EndPause{})
-	s.want(OK, s.admin, &EndPause{})
+	s.want(record.Denied, brief, &record.EndPause{})
+	s.want(record.Denied, user, &record.EndPause{})
+	s.want(record.OK, s.admin, &record.EndPause{})
 }

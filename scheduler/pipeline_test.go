@@ -4,19 +4,21 @@ import (
 	"testing"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // Package apiconv tests whole pipelines, because it has the leader's part of retries and divisions.
 
 // stage submits a job with one command, and checks from which task it has its result. change can be nil.
-func (s *reuseScene) stage(token, job, from string, earlier []EarlierJob, change func(*TaskOptions)) {
+func (s *reuseScene) stage(token, job, from string, earlier []record.EarlierJob, change func(*record.TaskOptions)) {
 	s.t.Helper()
 	c := reusing(job+".0", change)
-	c.Job, c.Options.Span = job, Span{Count: 1}
+	c.Job, c.Options.Span = job, record.Span{Count: 1}
 	c.Options.Fingerprint.Sum[1] = job[0]
-	s.want(OK, token, &OpenJob{ID: job, Work: string(kinds.Command), Earlier: earlier})
-	s.want(OK, token, c)
-	s.want(OK, token, &SealJob{ID: job, Inputs: 1})
+	s.want(record.OK, token, &record.OpenJob{ID: job, Work: string(kinds.Command), Earlier: earlier})
+	s.want(record.OK, token, c)
+	s.want(record.OK, token, &record.SealJob{ID: job, Inputs: 1})
 	if t := s.state.Task(c.ID); t.ReusedFrom() != from {
 		s.t.Errorf("task %s is %v with the result of %q, want that of %q", t.ID, t.State, t.ReusedFrom(), from)
 	}
@@ -25,34 +27,36 @@ func (s *reuseScene) stage(token, job, from string, earlier []EarlierJob, change
 	}
 }
 
-func fromEach(job string) []EarlierJob { return []EarlierJob{{ID: job, Use: FromEach}} }
+func fromEach(job string) []record.EarlierJob {
+	return []record.EarlierJob{{ID: job, Use: record.FromEach}}
+}
 
 func TestStagesNeedTheLevel(t *testing.T) {
-	s := newReuseScene(t, StagedJobs-1)
+	s := newReuseScene(t, since.StagedJobs-1)
 	s.stage(s.alice, "a", "", nil, nil)
-	s.want(Invalid, s.alice, &OpenJob{ID: "b", Earlier: fromEach("a")})
+	s.want(record.Invalid, s.alice, &record.OpenJob{ID: "b", Earlier: fromEach("a")})
 }
 
 func TestStageNeedsTheRightToReadItsEarlierJobs(t *testing.T) {
-	s := newReuseScene(t, StagedJobs)
+	s := newReuseScene(t, since.StagedJobs)
 	carol := s.runner("carol", 0, "carol-*")
 	s.stage(s.alice, "a", "", nil, nil)
-	s.want(OK, carol, &OpenJob{ID: "own"})
-	s.want(OK, carol, &SealJob{ID: "own"})
-	for _, use := range []Use{FromEach, FromAll, AfterAll} {
-		s.want(Denied, carol, &OpenJob{ID: "b", Earlier: []EarlierJob{{ID: "own", Use: FromEach}, {ID: "a", Use: use}}})
+	s.want(record.OK, carol, &record.OpenJob{ID: "own"})
+	s.want(record.OK, carol, &record.SealJob{ID: "own"})
+	for _, use := range []record.Use{record.FromEach, record.FromAll, record.AfterAll} {
+		s.want(record.Denied, carol, &record.OpenJob{ID: "b", Earlier: []record.EarlierJob{{ID: "own", Use: record.FromEach}, {ID: "a", Use: use}}})
 	}
-	s.want(OK, carol, &OpenJob{ID: "b", Earlier: fromEach("own")})
+	s.want(record.OK, carol, &record.OpenJob{ID: "b", Earlier: fromEach("own")})
 }
 
 func TestReuseOfAStageFollowsTheFiles(t *testing.T) {
-	s := newReuseScene(t, StagedJobs)
-	runAgain := func(o *TaskOptions) { o.Fingerprint.Reuse = false }
+	s := newReuseScene(t, since.StagedJobs)
+	runAgain := func(o *record.TaskOptions) { o.Fingerprint.Reuse = false }
 	for i, run := range []struct{ file, from string }{{"x", ""}, {"y", ""}, {"x", "b0.0"}} {
 		a, b := "a"+string(rune('0'+i)), "b"+string(rune('0'+i))
 		s.stage(s.alice, a, "", nil, runAgain)
 		s.state.Step(uploadOf(run.file))
-		s.end(a+".0", Complete{Status: Success, InputsDone: 1, Files: manifestOf(run.file)})
+		s.end(a+".0", record.Complete{Status: record.Success, InputsDone: 1, Files: manifestOf(run.file)})
 		s.stage(s.alice, b, run.from, fromEach(a), nil)
 		if run.from == "" {
 			s.end(b+".0", succeeded)
@@ -62,19 +66,19 @@ func TestReuseOfAStageFollowsTheFiles(t *testing.T) {
 
 // A job that is removed and runs again under its ID is another run, although its task has the same ID and outcome.
 func TestReuseAfterAJobFollowsItsRuns(t *testing.T) {
-	s := newReuseScene(t, StagedJobs)
-	after := func(job string) []EarlierJob { return []EarlierJob{{ID: job, Use: AfterAll}} }
+	s := newReuseScene(t, since.StagedJobs)
+	after := func(job string) []record.EarlierJob { return []record.EarlierJob{{ID: job, Use: record.AfterAll}} }
 	s.stage(s.alice, "a", "", nil, nil)
 	s.end("a.0", succeeded)
 	s.stage(s.alice, "b", "", after("a"), nil)
 	s.end("b.0", succeeded)
-	s.state.Advance(2 * second)
+	s.state.Advance(2 * record.Second)
 	s.stage(s.alice, "a2", "a.0", nil, nil)
 	s.stage(s.alice, "b2", "b.0", after("a2"), nil)
 
-	s.state.Advance(3 * second)
-	s.want(OK, s.alice, &RemoveJob{ID: "a"})
-	s.stage(s.alice, "a", "", nil, func(o *TaskOptions) { o.Fingerprint.Reuse = false })
+	s.state.Advance(3 * record.Second)
+	s.want(record.OK, s.alice, &record.RemoveJob{ID: "a"})
+	s.stage(s.alice, "a", "", nil, func(o *record.TaskOptions) { o.Fingerprint.Reuse = false })
 	s.end("a.0", succeeded)
 	s.stage(s.alice, "b3", "", after("a"), nil)
 }

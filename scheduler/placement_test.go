@@ -6,31 +6,33 @@ import (
 	"strconv"
 	"strings"
 
+	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
 )
 
 func checkWorkers(s *State) error {
-	if !slices.IsSortedFunc(s.workers.list, func(a, b *Worker) int { return strings.Compare(a.ID, b.ID) }) {
+	if !slices.IsSortedFunc(s.workers.List, func(a, b *record.Worker) int { return strings.Compare(a.ID, b.ID) }) {
 		return fmt.Errorf("workers are not in order")
 	}
 	assigned := 0
-	for _, w := range s.workers.list {
+	for _, w := range s.workers.List {
 		load := 0
-		for _, t := range w.tasks {
-			if t.State != Running || s.tasks.byID[t.ID] != t || !w.has(t) {
+		for _, t := range w.Tasks {
+			if t.State != record.Running || s.tasks.ByID[t.ID] != t || !w.IsAssigned(t) {
 				return fmt.Errorf("worker %s has task %s, which does not run", w.ID, t.ID)
 			}
-			if n := s.namespaces.get(t.Home()); n == nil && t.behindIn() == nil || n != nil && n.tasks[0] == t {
+			if n := s.namespaces.Get(t.Home()); n == nil && t.BehindIn() == nil || n != nil && n.Tasks[0] == t {
 				load++
 			}
 		}
-		assigned += len(w.tasks)
-		if load != w.place.Load() {
-			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.place.Load())
+		assigned += len(w.Tasks)
+		if load != w.Place.Load() {
+			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.Place.Load())
 		}
-		hasCapacity := !w.Drain && !w.Silent() && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
-		if slices.ContainsFunc(slices.Concat(w.tasks, candidates(s)), func(x *TaskRecord) bool { return x.Requirements() != nil }) {
+		hasCapacity := !w.Drain && !w.Silent() && !w.Place.Exclusive && load < int(w.Slots)*(1+w.Ahead())
+		if slices.ContainsFunc(slices.Concat(w.Tasks, candidates(s)), func(x *record.Task) bool { return x.Requirements() != nil }) {
 			hasCapacity = hasCapacity && load < int(w.Slots) // nothing is booked in advance beside such a task
 		}
 		for _, c := range candidates(s) {
@@ -39,40 +41,40 @@ func checkWorkers(s *State) error {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
 			}
 		}
-		for _, t := range w.tasks {
+		for _, t := range w.Tasks {
 			if !fitting(w, t) {
 				return fmt.Errorf("worker %s with %q was given %s", w.ID, w.Has, t.ID)
 			}
 		}
 	}
-	if assigned != s.workers.running {
-		return fmt.Errorf("%d tasks are assigned, %d run", assigned, s.workers.running)
+	if assigned != s.workers.Running {
+		return fmt.Errorf("%d tasks are assigned, %d run", assigned, s.workers.Running)
 	}
 	return nil
 }
 
 // sharesLimitWithRequirement reports whether another candidate within a limit of t may have reserved
 // a worker. Its reservation also keeps a place within that limit.
-func sharesLimitWithRequirement(s *State, t *TaskRecord) bool {
+func sharesLimitWithRequirement(s *State, t *record.Task) bool {
 	name, key := namesOf(t)
 	q := s.queueState(name)
-	return slices.ContainsFunc(candidates(s), func(x *TaskRecord) bool {
+	return slices.ContainsFunc(candidates(s), func(x *record.Task) bool {
 		otherName, otherKey := namesOf(x)
 		inQueue := otherName == name && q.Limits != placement.Limits{}
 		inKey := otherName == name && key != "" && otherKey == key && q.KeyLimits != placement.Limits{}
-		inJob := t.Job != "" && x.Job == t.Job && s.jobs.open[t.Job].Concurrency > 0
+		inJob := t.Job != "" && x.Job == t.Job && s.jobs.Open[t.Job].Concurrency > 0
 		return x != t && x.Requirements() != nil && (inQueue || inKey || inJob)
 	})
 }
 
 // candidates returns the tasks that wait for a worker or a limit.
-func candidates(s *State) []*TaskRecord {
-	return s.live.where(func(t *TaskRecord) bool { return t.placing.IsCandidate() })
+func candidates(s *State) []*record.Task {
+	return s.live.Where(func(t *record.Task) bool { return t.Placing.IsCandidate() })
 }
 
 // isDelayed reports whether a task is in the heap of delayed tasks.
-func (s *State) isDelayed(t *TaskRecord) bool {
-	return slices.Contains(s.delayed.byTime, delayedTask{t})
+func (s *State) isDelayed(t *record.Task) bool {
+	return slices.Contains(s.delayed.ByTime, active.DelayedTask{Task: t})
 }
 
 // inOrder reports whether item i of a heap knows its position and is not before its parent.
@@ -84,14 +86,14 @@ func inOrder[T heap.Item[T]](h heap.Heap[T], i int) bool {
 // checkNeeds checks that the placement knows the needs of exactly the live tasks that need a worker.
 func checkNeeds(s *State) error {
 	sets := map[string]bool{"[]": true}
-	for _, t := range s.tasks.byID {
-		if t.placing.Joined() != (t.Kind == Run) {
-			return fmt.Errorf("task %s has joined the placement: %v", t.ID, t.placing.Joined())
+	for _, t := range s.tasks.ByID {
+		if t.Placing.Joined() != (t.Kind == record.Run) {
+			return fmt.Errorf("task %s has joined the placement: %v", t.ID, t.Placing.Joined())
 		}
-		if t.Kind == Run && t.placing.Served() != hasLivingWorker(s, t) {
-			return fmt.Errorf("task %s counts as served: %v", t.ID, t.placing.Served())
+		if t.Kind == record.Run && t.Placing.Served() != hasLivingWorker(s, t) {
+			return fmt.Errorf("task %s counts as served: %v", t.ID, t.Placing.Served())
 		}
-		if t.Kind == Run && t.Options != nil && len(s.health.avoided(t)) == 0 {
+		if t.Kind == record.Run && t.Options != nil && len(s.health.Avoided(t)) == 0 {
 			sets[fmt.Sprint(t.Needs())] = true
 			if !s.placement.HasNeeds(t.Needs()) {
 				return fmt.Errorf("the needs %q are not known", t.Needs())
@@ -117,7 +119,7 @@ func (s *State) fillPlacement(queue string, n int, keys bool) {
 }
 
 // fitting implements the documentation of TaskOptions.Needs.
-func fitting(w *Worker, t *TaskRecord) bool {
+func fitting(w *record.Worker, t *record.Task) bool {
 	handler := false
 	if t.Options != nil {
 		for _, n := range t.Needs() {
@@ -134,24 +136,24 @@ func fitting(w *Worker, t *TaskRecord) bool {
 // limits allow it.
 func checkReady(s *State) error {
 	want := 0
-	for _, t := range s.tasks.byID {
-		if t.Home() == "" && t.State == Queued && !t.awaiting && !t.Blocked() && !t.stranded && !t.Granted() && t.behindIn() == nil && !s.isDelayed(t) {
+	for _, t := range s.tasks.ByID {
+		if t.Home() == "" && t.State == record.Queued && !t.Awaiting && !t.Blocked() && !t.Stranded && !t.Granted() && t.BehindIn() == nil && !s.isDelayed(t) {
 			want++
 		}
 	}
-	for _, n := range s.namespaces.byName {
-		if len(n.tasks) > 0 && n.tasks[0].inBackoff(s.due()) != s.isDelayed(n.tasks[0]) {
-			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, n.tasks[0].inBackoff(s.due()))
+	for _, n := range s.namespaces.ByName {
+		if len(n.Tasks) > 0 && n.Tasks[0].InBackoff(s.due()) != s.isDelayed(n.Tasks[0]) {
+			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, n.Tasks[0].InBackoff(s.due()))
 		}
-		if n.running == 0 && len(n.tasks) > 0 && !n.tasks[0].inBackoff(s.due()) && !n.tasks[0].IsTransaction() {
+		if n.Running == 0 && len(n.Tasks) > 0 && !n.Tasks[0].InBackoff(s.due()) && !n.Tasks[0].IsTransaction() {
 			want++
-			if n.tasks[0].Kind != Run {
-				return fmt.Errorf("task %s needs no worker and waits", n.tasks[0].ID)
+			if n.Tasks[0].Kind != record.Run {
+				return fmt.Errorf("task %s needs no worker and waits", n.Tasks[0].ID)
 			}
-			if !n.tasks[0].placing.IsCandidate() {
+			if !n.Tasks[0].Placing.IsCandidate() {
 				return fmt.Errorf("namespace %s can be assigned and is not a candidate", n.Name)
 			}
-		} else if len(n.tasks) > 0 && !n.tasks[0].IsTransaction() && n.tasks[0].placing.IsCandidate() {
+		} else if len(n.Tasks) > 0 && !n.Tasks[0].IsTransaction() && n.Tasks[0].Placing.IsCandidate() {
 			return fmt.Errorf("namespace %s is a candidate without a reason", n.Name)
 		}
 	}
@@ -161,8 +163,8 @@ func checkReady(s *State) error {
 	if len(s.workerless) != 0 {
 		return fmt.Errorf("a patch or drop was left undone")
 	}
-	for i, t := range s.delayed.byTime {
-		if !inOrder(s.delayed.byTime, i) || t.task.NotBefore <= s.due() {
+	for i, t := range s.delayed.ByTime {
+		if !inOrder(s.delayed.ByTime, i) || t.Task.NotBefore <= s.due() {
 			return fmt.Errorf("the delayed heap is out of order at %d", i)
 		}
 	}

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-func setLayer(id, namespace string, size int) *Submit {
-	d := Delta{Put: []Item{{Key: "layer", Value: make([]byte, size)}}}
-	return &Submit{ID: id, Kind: Patch, Namespace: namespace, Body: d.Encode()}
+func setLayer(id, namespace string, size int) *record.Submit {
+	d := record.Delta{Put: []record.Item{{Key: "layer", Value: make([]byte, size)}}}
+	return &record.Submit{ID: id, Kind: record.Patch, Namespace: namespace, Body: d.Encode()}
 }
 
 // differingBytes returns the bytes of the records that only one of two states has.
@@ -26,12 +29,12 @@ func differingBytes(a, b plainRecords) (n int) {
 
 func TestOneEntryChangesOnePortionOfBytes(t *testing.T) {
 	const trials, layer = 12, 100_000
-	for level, isBounded := range map[uint64]bool{weighedChanges - 1: false, weighedChanges: true} {
+	for level, isBounded := range map[uint64]bool{since.WeighedChanges - 1: false, since.WeighedChanges: true} {
 		f := smallFarm{mustLoad(plainRecords{}), t}
-		f.must(&RaiseLevel{level}, &SetMemory{Bytes: crowdMemory, Node: "n1"}, setLayer("model", "model", layer),
-			&WorkerUp{Worker: "w", Incarnation: 1, Slots: trials})
-		restore := &Submit{Kind: Restore, Body: RestoreBody(1)}
-		changes := []*Submit{{Kind: Fork, Body: ForkBody("model")}, setLayer("", "", 1), restore, {Kind: Run}, restore, {Kind: Drop}}
+		f.must(&record.RaiseLevel{Level: level}, &record.SetMemory{Bytes: crowdMemory, Node: "n1"}, setLayer("model", "model", layer),
+			&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: trials})
+		restore := &record.Submit{Kind: record.Restore, Body: record.RestoreBody(1)}
+		changes := []*record.Submit{{Kind: record.Fork, Body: record.ForkBody("model")}, setLayer("", "", 1), restore, {Kind: record.Run}, restore, {Kind: record.Drop}}
 		for _, c := range changes {
 			before, most := f.state.settled(), 0
 			f.state.Advance(0)
@@ -65,29 +68,29 @@ func TestLargeTransactionKeepsItsHistoryIfItFits(t *testing.T) {
 		megabytes int
 		refusal   string
 	}{
-		{level: weighedChanges - 1, megabytes: 34},
-		{level: weighedChanges, megabytes: 33},
-		{level: weighedChanges, megabytes: 34, refusal: "too little memory to keep all values that transaction wipe replaced"},
+		{level: since.WeighedChanges - 1, megabytes: 34},
+		{level: since.WeighedChanges, megabytes: 33},
+		{level: since.WeighedChanges, megabytes: 34, refusal: "too little memory to keep all values that transaction wipe replaced"},
 	} {
 		f := smallFarm{mustLoad(plainRecords{}), t}
-		f.must(&RaiseLevel{x.level}, &SetMemory{Bytes: crowdMemory, Node: "n1"})
-		run := func(c *Submit) *TaskRecord {
+		f.must(&record.RaiseLevel{Level: x.level}, &record.SetMemory{Bytes: crowdMemory, Node: "n1"})
+		run := func(c *record.Submit) *record.Task {
 			f.state.Advance(0)
 			f.must(c)
 			return f.state.Task(c.ID)
 		}
-		var writes []Write
+		var writes []record.Write
 		for i := range x.megabytes {
 			name := fmt.Sprintf("n%02d", i)
 			run(setLayer(name, name, 1_000_000))
-			writes = append(writes, Write{Namespace: name, Delta: Delta{Delete: []string{"layer"}}})
+			writes = append(writes, record.Write{Namespace: name, Delta: record.Delta{Delete: []string{"layer"}}})
 		}
-		if got := run((&Access{Writes: writes}).CommitTask("wipe")).State; got != Succeeded {
+		if got := run((&record.Access{Writes: writes}).CommitTask("wipe")).State; got != record.Succeeded {
 			t.Fatalf("%+v: the transaction is %s", x, got)
 		}
-		restore := run(&Submit{ID: "undo", Kind: Restore, Namespace: "n32", Body: RestoreBody(1)})
+		restore := run(&record.Submit{ID: "undo", Kind: record.Restore, Namespace: "n32", Body: record.RestoreBody(1)})
 		_, refusal := restore.Refusal()
-		if (restore.State == Succeeded) != (x.refusal == "") || !strings.Contains(refusal, x.refusal) {
+		if (restore.State == record.Succeeded) != (x.refusal == "") || !strings.Contains(refusal, x.refusal) {
 			t.Errorf("%+v: the restore is %s with %q", x, restore.State, refusal)
 		}
 	}
@@ -98,7 +101,7 @@ func TestLargeTransactionKeepsItsHistoryIfItFits(t *testing.T) {
 func TestHistoryBudgetIsNearTheCapacityOfANode(t *testing.T) {
 	f := newSmallFarm(t, 288<<20, 1)
 	for used, fitting := range map[uint64]uint64{0: 270e6, 230e6: 150e6} {
-		f.state.memory.tasks = used
+		f.state.memory.Tasks = used
 		if got := f.state.historyBudget(); got > fitting || got < fitting*3/4 {
 			t.Errorf("with %d bytes in the account the budget is %d, want a little less than %d", used, got, fitting)
 		}
@@ -107,16 +110,16 @@ func TestHistoryBudgetIsNearTheCapacityOfANode(t *testing.T) {
 
 func TestTransactionCannotRemoveMoreThanANodeHolds(t *testing.T) {
 	f := newSmallFarm(t, crowdMemory, 1)
-	var writes []Write
+	var writes []record.Write
 	for i := range 11 {
 		name := fmt.Sprintf("n%02d", i)
 		f.state.Advance(0)
 		f.must(setLayer(name, name, 1))
-		f.state.namespaces.get(name).Items = MaxItems // as if it were full
-		writes = append(writes, Write{Namespace: name, Drop: true})
+		f.state.namespaces.Get(name).Items = record.MaxItems // as if it were full
+		writes = append(writes, record.Write{Namespace: name, Drop: true})
 	}
-	f.must((&Access{Writes: writes}).CommitTask("all"), (&Access{Writes: writes[:10]}).CommitTask("some"))
-	if code, _ := f.state.Task("all").Refusal(); code != Limit || f.state.Task("some").State != Succeeded {
+	f.must((&record.Access{Writes: writes}).CommitTask("all"), (&record.Access{Writes: writes[:10]}).CommitTask("some"))
+	if code, _ := f.state.Task("all").Refusal(); code != record.Limit || f.state.Task("some").State != record.Succeeded {
 		t.Errorf("the large transaction gets %q, and the small one is %s", code, f.state.Task("some").State)
 	}
 }
@@ -124,12 +127,12 @@ func TestTransactionCannotRemoveMoreThanANodeHolds(t *testing.T) {
 func TestResumedOutcomesComeInPortions(t *testing.T) {
 	s := newStepScene(t)
 	outcome := make([]byte, s.smallPortion())
-	s.do(&OpenStep{ID: "l", Group: trio})
+	s.do(&record.OpenStep{ID: "l", Group: trio})
 	for position, name := range trio {
 		s.part("l", position)
 		s.do(s.logReport(s.state.Head(name).ID, name))
 		failure := s.logReport(s.state.Head(name).ID)
-		failure.Status, failure.Delta, failure.Outcome = Permanent, Delta{}, outcome
+		failure.Status, failure.Delta, failure.Outcome = record.Permanent, record.Delta{}, outcome
 		s.do(failure)
 	}
 	s.wait(1)

@@ -3,6 +3,8 @@ package scheduler
 import (
 	"fmt"
 	"testing"
+
+	"farm/scheduler/record"
 )
 
 // A worker runs the tasks of a namespace without waiting for the answers to its reports.
@@ -12,30 +14,30 @@ func TestPostponedReportRepeatsNoTask(t *testing.T) {
 		f.must(setLayer(name, name, 100_000))
 		f.state.Advance(0)
 	}
-	var reports []*Complete
+	var reports []*record.Complete
 	for i, name := range []string{"a", "b", "b", "b"} {
 		id := fmt.Sprint("t", i)
-		f.must(&Submit{ID: id, Kind: Run, Namespace: name})
+		f.must(&record.Submit{ID: id, Kind: record.Run, Namespace: name})
 		c := success(f.state.Task(id), 0)
 		c.Epoch, c.BaseVersion = f.state.Task(id).Epoch, uint64(max(i, 1))
-		c.Delta.Put = []Item{{Key: "layer", Value: []byte(id)}}
+		c.Delta.Put = []record.Item{{Key: "layer", Value: []byte(id)}}
 		reports = append(reports, c)
 	}
-	send := func(i int, want Code) {
+	send := func(i int, want record.Code) {
 		t.Helper()
 		if r := f.state.Step(reports[i]); r.Code != want {
 			t.Fatalf("report %d gets %s, want %s: %s", i, r.Code, want, r.Detail)
 		}
 	}
-	send(0, OK)
-	send(1, Missing)
+	send(0, record.OK)
+	send(1, record.Missing)
 	f.state = mustLoad(f.state.settled())
 	f.state.Advance(0)
-	send(2, Missing)
-	send(1, OK)
-	send(3, Missing)
-	send(2, OK)
-	send(3, OK)
+	send(2, record.Missing)
+	send(1, record.OK)
+	send(3, record.Missing)
+	send(2, record.OK)
+	send(3, record.OK)
 	if version := f.state.Stamp("b").Version; version != 4 {
 		t.Errorf("the namespace has version %d, want 4", version)
 	}

@@ -13,13 +13,15 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
 )
 
 // history records the effects of commands, independently of the state, for later checks.
 type history struct {
 	ended      map[string]bool               // finished tasks that the state still keeps
 	ticks      map[string]int64              // newest time that ran, by schedule
-	answer     Code                          // code of the recorded command
+	answer     record.Code                   // code of the recorded command
 	after      map[string]*awaited           // live tasks that have or had dependencies
 	namespaces map[string]*expectedNamespace // expected namespaces, according to the tasks that succeeded
 	flow       flow                          // attempts by queue and key
@@ -32,7 +34,7 @@ type expectedNamespace struct {
 }
 
 func newHistory() *history {
-	return &history{map[string]bool{}, map[string]int64{}, OK, map[string]*awaited{}, map[string]*expectedNamespace{}, newFlow()}
+	return &history{map[string]bool{}, map[string]int64{}, record.OK, map[string]*awaited{}, map[string]*expectedNamespace{}, newFlow()}
 }
 
 func (h *history) namespace(name string) *expectedNamespace {
@@ -47,7 +49,7 @@ func (sp *expectedNamespace) now(items map[string]string) {
 	sp.versions = append(sp.versions, items)
 }
 
-func (sp *expectedNamespace) change(c *Delta) {
+func (sp *expectedNamespace) change(c *record.Delta) {
 	if c.Empty() {
 		return
 	}
@@ -63,11 +65,11 @@ func (sp *expectedNamespace) change(c *Delta) {
 
 // restorable reports whether a version exists and the history still contains it.
 func (sp *expectedNamespace) restorable(v uint64) bool {
-	return v > 0 && v <= uint64(len(sp.versions)) && v+HistoryVersions > uint64(len(sp.versions))
+	return v > 0 && v <= uint64(len(sp.versions)) && v+record.HistoryVersions > uint64(len(sp.versions))
 }
 
 // record follows the effects of a command.
-func (h *history) record(s *State, c Command, effects []Effect) error {
+func (h *history) record(s *State, c record.Command, effects []record.Effect) error {
 	if err := h.flow.record(s, effects); err != nil {
 		return err
 	}
@@ -76,7 +78,7 @@ func (h *history) record(s *State, c Command, effects []Effect) error {
 		return err
 	}
 	for _, e := range effects {
-		if e.Kind != TaskEnded {
+		if e.Kind != record.TaskEnded {
 			continue
 		}
 		t := e.Task
@@ -85,7 +87,7 @@ func (h *history) record(s *State, c Command, effects []Effect) error {
 			return fmt.Errorf("task %s ended twice", t.ID)
 		}
 		h.ended[t.ID] = true
-		if !t.State.Final() || s.tasks.byID[t.ID] != nil || s.rec.Get("t/"+t.ID) == nil {
+		if !t.State.Final() || s.tasks.ByID[t.ID] != nil || s.rec.Get("t/"+t.ID) == nil {
 			return fmt.Errorf("task %s ended as %s, but not everywhere", t.ID, t.State)
 		}
 		if err := h.follow(t, c); err != nil {
@@ -101,7 +103,7 @@ func (h *history) record(s *State, c Command, effects []Effect) error {
 }
 
 // follow applies a task that ended to the expected namespaces.
-func (h *history) follow(t *TaskRecord, c Command) error {
+func (h *history) follow(t *record.Task, c record.Command) error {
 	if kind, _ := t.Verdict(); kind != "" {
 		return nil // it was not executed
 	}
@@ -109,21 +111,21 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 		h.followTransaction(t, c)
 		return nil
 	}
-	if t.Namespace == "" || t.State == Cancelled || t.State == Failed && t.Kind != Restore && t.Kind != Fork {
+	if t.Namespace == "" || t.State == record.Cancelled || t.State == record.Failed && t.Kind != record.Restore && t.Kind != record.Fork {
 		return nil
 	}
 	sp := h.namespace(t.Namespace)
-	done := t.State == Succeeded
+	done := t.State == record.Succeeded
 	switch t.Kind {
-	case Drop:
+	case record.Drop:
 		delete(h.namespaces, t.Namespace)
-	case Patch, PatchChunks:
-		p, err := DecodeDelta(t.Body)
+	case record.Patch, record.PatchChunks:
+		p, err := record.DecodeDelta(t.Body)
 		if err != nil {
 			return err
 		}
 		sp.change(&p)
-	case Restore:
+	case record.Restore:
 		v := wire.NewReader(t.Body).Uint()
 		if possible := sp.restorable(v); possible != done {
 			return fmt.Errorf("restorable to version %d of %d: %v", v, len(sp.versions), possible)
@@ -131,7 +133,7 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 		if done && !maps.Equal(sp.versions[v-1], sp.items) {
 			sp.now(sp.versions[v-1])
 		}
-	case Fork:
+	case record.Fork:
 		from := h.namespace(wire.NewReader(t.Body).String())
 		if possible := len(sp.versions) == 0 && len(from.items) > 0; possible != done {
 			return fmt.Errorf("could be forked: %v", possible)
@@ -140,8 +142,8 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 			sp.now(from.items)
 		}
 	default:
-		sp.change(&c.(*Complete).Delta)
-		if c.(*Complete).Removes {
+		sp.change(&c.(*record.Complete).Delta)
+		if c.(*record.Complete).Removes {
 			delete(h.namespaces, t.Namespace)
 		}
 	}
@@ -165,40 +167,40 @@ func (h *history) check(s *State) error {
 
 func checkTasks(s *State) error {
 	running := 0
-	for id, t := range s.tasks.byID {
+	for id, t := range s.tasks.ByID {
 		places := 0
-		n := s.namespaces.get(t.Home())
+		n := s.namespaces.Get(t.Home())
 		if (n == nil) != (t.Home() == "") {
 			return fmt.Errorf("task %s is in no known namespace", id)
 		}
 		if n != nil {
-			places += count(n.tasks, func(x *TaskRecord) bool { return x == t })
+			places += count(n.Tasks, func(x *record.Task) bool { return x == t })
 		}
-		if t.awaiting || t.Blocked() || t.stranded || t.Granted() || t.State == Queued && t.behindIn() != nil {
+		if t.Awaiting || t.Blocked() || t.Stranded || t.Granted() || t.State == record.Queued && t.BehindIn() != nil {
 			places++
 		}
-		if (n == nil || !t.inBackoff(s.due())) && !t.Blocked() {
-			places += count(s.delayed.byTime, func(x delayedTask) bool { return x.task == t })
+		if (n == nil || !t.InBackoff(s.due())) && !t.Blocked() {
+			places += count(s.delayed.ByTime, func(x active.DelayedTask) bool { return x.Task == t })
 		}
-		if n == nil && t.placing.IsCandidate() {
+		if n == nil && t.Placing.IsCandidate() {
 			places++
 		}
 		switch t.State {
-		case Running:
+		case record.Running:
 			running++
 			if a := t.SecondAttempt(); a != nil {
 				running++
-				if w := s.workers.get(a.Worker); w == nil || !w.has(a) || a.Worker == t.Worker || a.Attempt <= t.Attempt {
+				if w := s.workers.Get(a.Worker); w == nil || !w.IsAssigned(a) || a.Worker == t.Worker || a.Attempt <= t.Attempt {
 					return fmt.Errorf("the second attempt of task %s is misplaced", id)
 				}
 			}
 			if n == nil {
 				places++
 			}
-			if w := s.workers.get(t.Worker); w == nil || !w.has(t) || w.Incarnation != t.Incarnation {
+			if w := s.workers.Get(t.Worker); w == nil || !w.IsAssigned(t) || w.Incarnation != t.Incarnation {
 				return fmt.Errorf("running task %s is not with its worker", id)
 			}
-		case Queued:
+		case record.Queued:
 		default:
 			return fmt.Errorf("live task %s is %s", id, t.State)
 		}
@@ -206,8 +208,8 @@ func checkTasks(s *State) error {
 			return fmt.Errorf("%s task %s is in %d places, want 1", t.State, id, places)
 		}
 	}
-	if running != s.workers.running {
-		return fmt.Errorf("%d tasks run, %d are counted", running, s.workers.running)
+	if running != s.workers.Running {
+		return fmt.Errorf("%d tasks run, %d are counted", running, s.workers.Running)
 	}
 	return nil
 }
@@ -215,36 +217,36 @@ func checkTasks(s *State) error {
 // checkLive compares the list of live tasks with the map.
 func checkLive(s *State) error {
 	n, last := 0, uint64(0)
-	for i, e := range s.live.entries {
-		if e.order <= last && i > 0 {
+	for i, e := range s.live.Entries {
+		if e.Order <= last && i > 0 {
 			return fmt.Errorf("entry %d of the live tasks is out of order", i)
 		}
-		last = e.order
-		if t := e.task; t != nil {
+		last = e.Order
+		if t := e.Task; t != nil {
 			n++
-			if s.tasks.byID[t.ID] != t || int(t.liveIndex) != i || t.Order != e.order {
+			if s.tasks.ByID[t.ID] != t || int(t.LiveIndex) != i || t.Order != e.Order {
 				return fmt.Errorf("task %s is in the list of live tasks at %d", t.ID, i)
 			}
 		}
 	}
-	if n != len(s.tasks.byID) || len(s.live.entries)-n != s.live.gaps {
-		return fmt.Errorf("%d tasks are live, %d listed", len(s.tasks.byID), n)
+	if n != len(s.tasks.ByID) || len(s.live.Entries)-n != s.live.Gaps {
+		return fmt.Errorf("%d tasks are live, %d listed", len(s.tasks.ByID), n)
 	}
 	return nil
 }
 
 func (h *history) checkNamespaces(s *State) error {
-	for name, n := range s.namespaces.byName {
-		for i, t := range n.tasks {
-			onHolder := t.State == Running && !t.IsTransaction()
-			if onHolder != (i < n.running) || i > 0 && n.tasks[i-1].holdsPlaces() == t.holdsPlaces() && n.tasks[i-1].Order >= t.Order {
+	for name, n := range s.namespaces.ByName {
+		for i, t := range n.Tasks {
+			onHolder := t.State == record.Running && !t.IsTransaction()
+			if onHolder != (i < n.Running) || i > 0 && n.Tasks[i-1].HoldsPlaces() == t.HoldsPlaces() && n.Tasks[i-1].Order >= t.Order {
 				return fmt.Errorf("namespace %s: its queue is wrong at %d", name, i)
 			}
 			if onHolder && (t.Worker != n.Worker || t.Incarnation != n.Incarnation || t.Epoch != n.Epoch) {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if int(n.delayed) != count(s.delayed.byTime, func(t delayedTask) bool { return t.task.Home() == name && !t.task.inBackoff(s.due()) })+s.awaitingIn(name) {
+		if int(n.Delayed) != count(s.delayed.ByTime, func(t active.DelayedTask) bool { return t.Task.Home() == name && !t.Task.InBackoff(s.due()) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)
@@ -258,7 +260,7 @@ func (h *history) checkNamespaces(s *State) error {
 			size += uint64(len(k) + len(v))
 			are[k] = string(v)
 		})
-		s.StoredItems(name, 0, func(it Item, _ uint64) {
+		s.StoredItems(name, 0, func(it record.Item, _ uint64) {
 			if it.Manifest != nil {
 				inParts += it.Manifest.Size
 			}
@@ -271,19 +273,19 @@ func (h *history) checkNamespaces(s *State) error {
 		}
 		kept := 0
 		s.rec.Scan("u/"+name+"/", "", func(string, []byte) bool { kept++; return true })
-		if want := min(len(sp.versions), HistoryVersions); kept != want || len(s.History(name)) != want {
+		if want := min(len(sp.versions), record.HistoryVersions); kept != want || len(s.History(name)) != want {
 			return fmt.Errorf("namespace %s at version %d has %d undo records and %d versions", name, n.Version, kept, len(s.History(name)))
 		}
 		if items != n.Items || size != n.Bytes {
 			return fmt.Errorf("namespace %s has %d items of %d bytes, counted as %d of %d", name, items, size, n.Items, n.Bytes)
 		}
-		if len(n.tasks) == 0 && n.delayed == 0 && !n.Exists() {
+		if len(n.Tasks) == 0 && n.Delayed == 0 && !n.Exists() {
 			return fmt.Errorf("namespace %s is nothing and still there", name)
 		}
 	}
 	var orphan error
 	s.rec.Scan("u/", "", func(k string, _ []byte) bool {
-		if ns, _, _ := strings.Cut(k[2:], "/"); s.namespaces.get(ns) == nil {
+		if ns, _, _ := strings.Cut(k[2:], "/"); s.namespaces.Get(ns) == nil {
 			orphan = fmt.Errorf("undo record %q is of no namespace", k)
 		}
 		return orphan == nil
@@ -338,7 +340,7 @@ func TestInvariants(t *testing.T) {
 }
 
 // playHistory applies the commands that next returns to the state of a traffic, and checks each step.
-func playHistory(t *rapid.T, g *traffic, next func() Command) {
+func playHistory(t *rapid.T, g *traffic, next func() record.Command) {
 	s, h := g.s, newHistory()
 	twins := []*twin{s.twin()} // the first twin does not write its records before the end
 	steps := rapid.IntRange(1, seeds.Count(150, 400)).Draw(t, "steps")
@@ -362,11 +364,11 @@ func playHistory(t *rapid.T, g *traffic, next func() Command) {
 }
 
 // step applies a command to a state and its twins, and compares them.
-func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin) {
+func step(t *rapid.T, g *traffic, next func() record.Command, h *history, twins []*twin) {
 	s := g.s
 	now, blocked := g.advance(), s.blockedStamps()
 	s.Advance(now)
-	if err := h.record(s, &Tick{}, s.effects); err != nil {
+	if err := h.record(s, &record.Tick{}, s.effects); err != nil {
 		t.Fatalf("advance: %v", err)
 	}
 	if err := blocked.check(s); err != nil {
@@ -394,7 +396,7 @@ func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin
 	}
 	effects := s.take()
 	for _, w := range twins {
-		again, err := DecodeCommand(wire.NewReader(encoded))
+		again, err := record.DecodeCommand(wire.NewReader(encoded))
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
@@ -420,15 +422,15 @@ func TestRestore(t *testing.T) {
 		h := newHistory()
 		for i := range rapid.IntRange(1, 60).Draw(t, "changes") {
 			x := g.change()
-			c := &Submit{ID: fmt.Sprint("t", i), Namespace: "n0", Kind: Patch, Body: x.Encode()}
+			c := &record.Submit{ID: fmt.Sprint("t", i), Namespace: "n0", Kind: record.Patch, Body: x.Encode()}
 			if x.HasChunks() {
-				c.Kind = PatchChunks
+				c.Kind = record.PatchChunks
 				for _, p := range partPool {
-					s.Step(&Upload{Hash: p.Hash, Bytes: p.Bytes})
+					s.Step(&record.Upload{Hash: p.Hash, Bytes: p.Bytes})
 				}
 			}
 			if g.one(3) {
-				c.Kind, c.Body = Restore, RestoreBody(g.version("n0"))
+				c.Kind, c.Body = record.Restore, record.RestoreBody(g.version("n0"))
 			}
 			s.Step(c)
 			if err := h.record(s, c, s.Effects()); err != nil {

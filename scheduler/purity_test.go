@@ -21,8 +21,8 @@ import (
 // allowedImports are the packages with which all replicas compute the same.
 var allowedImports = []string{"bytes", "cmp", "encoding/binary", "errors", "fmt", "iter", "math", "math/bits", "slices", "sort", "strconv", "strings", "farm/internal/chunk", "farm/internal/work/kinds", "farm/internal/work/source", "farm/internal/work/warning/waiting", "farm/internal/work/names", "farm/internal/work/group", "farm/internal/work/warning/caution", "farm/internal/work/resources", "farm/internal/base/text/unicode15", "farm/internal/base/wire", "google.golang.org/protobuf/encoding/protowire"}
 
-// partPrefix begins the paths of the packages below this one, which TestPurity checks too.
-const partPrefix = "farm/scheduler/internal/"
+// ownPath begins the import paths of this package and those below it.
+const ownPath = "farm/scheduler"
 
 // sortedMark is the comment that allows to range over a map, because the code sorts the result.
 const sortedMark = "// sorted below"
@@ -33,20 +33,8 @@ const maximaMark = "// only maxima"
 // TestPurity checks that the package and those below it are pure functions of the log.
 func TestPurity(t *testing.T) {
 	tier.Gate(t)
-	dirs := []string{"."}
-	err := filepath.WalkDir("internal", func(path string, _ fs.DirEntry, err error) error {
-		if dir := filepath.Dir(path); isSource(path) && !slices.Contains(dirs, dir) {
-			dirs = append(dirs, dir)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, dir := range dirs {
-		for _, problem := range parse(t, dir, isSource).impurities(t) {
-			t.Errorf("%s/%s", dir, problem)
-		}
+	for _, problem := range parseAll(t).impurities(t) {
+		t.Error(problem)
 	}
 }
 
@@ -106,21 +94,72 @@ func parse(t *testing.T, dir string, want func(name string) bool) *sources {
 	return s
 }
 
-// check checks the types of the sources.
-func (s *sources) check(t *testing.T) *types.Info {
+// parseAll parses this package and those below it.
+func parseAll(t *testing.T) *sources {
 	t.Helper()
-	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}}
-	var imports []string
-	for _, file := range s.files {
-		for _, spec := range file.Imports {
-			imports = append(imports, strings.Trim(spec.Path.Value, `"`))
+	all := &sources{set: fileSet}
+	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.Name() == "testdata" || entry.Name() == "overlay": // only nodes import overlay
+			return fs.SkipDir
+		case !isSource(path):
+			return nil
 		}
-	}
-	conf := types.Config{Importer: compiled.Importer(t, imports...)}
-	if _, err := conf.Check("scheduler", s.set, s.files, info); err != nil {
+		f, err := parser.ParseFile(fileSet, path, nil, parser.ParseComments)
+		all.files = append(all.files, f)
+		return err
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
-	return info
+	return all
+}
+
+// check checks the types of the sources, which can be of several packages.
+func (s *sources) check(t *testing.T) *types.Info {
+	t.Helper()
+	c := &checker{
+		info:    &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}},
+		files:   map[string][]*ast.File{},
+		checked: map[string]*types.Package{},
+	}
+	var imports []string
+	for _, file := range s.files {
+		path := filepath.ToSlash(filepath.Join(ownPath, filepath.Dir(s.set.File(file.Pos()).Name())))
+		c.files[path] = append(c.files[path], file)
+		for _, spec := range file.Imports {
+			if path := strings.Trim(spec.Path.Value, `"`); !strings.HasPrefix(path, ownPath) {
+				imports = append(imports, path)
+			}
+		}
+	}
+	c.others = compiled.Importer(t, imports...)
+	for path := range c.files {
+		if _, err := c.Import(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c.info
+}
+
+// checker imports the parsed packages from their source, so that all of them share one Info.
+type checker struct {
+	info    *types.Info
+	files   map[string][]*ast.File // by import path
+	checked map[string]*types.Package
+	others  types.Importer
+}
+
+func (c *checker) Import(path string) (_ *types.Package, err error) {
+	if c.files[path] == nil {
+		return c.others.Import(path)
+	}
+	if c.checked[path] == nil {
+		c.checked[path], err = (&types.Config{Importer: c}).Check(path, fileSet, c.files[path], c.info)
+	}
+	return c.checked[path], err
 }
 
 func (s *sources) impurities(t *testing.T) (found []string) {
@@ -128,12 +167,12 @@ func (s *sources) impurities(t *testing.T) (found []string) {
 	info := s.check(t)
 	report := func(n ast.Node, what string) {
 		p := s.set.Position(n.Pos())
-		found = append(found, fmt.Sprintf("%s:%d:%d: %s", filepath.Base(p.Filename), p.Line, p.Column, what))
+		found = append(found, fmt.Sprintf("%s:%d:%d: %s", p.Filename, p.Line, p.Column, what))
 	}
 	for _, f := range s.files {
 		marked := s.marks(f)
 		for _, i := range f.Imports {
-			if path, _ := strconv.Unquote(i.Path.Value); !slices.Contains(allowedImports, path) && !strings.HasPrefix(path, partPrefix) {
+			if path, _ := strconv.Unquote(i.Path.Value); !slices.Contains(allowedImports, path) && !strings.HasPrefix(path, ownPath) {
 				report(i, "import of "+path)
 			}
 		}

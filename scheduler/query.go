@@ -1,65 +1,62 @@
 package scheduler
 
 import (
-	"cmp"
+	"errors"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"farm/internal/chunk"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // Task returns a live or finished task, or nil. The caller must not change it.
-func (s *State) Task(id string) *TaskRecord { return s.tasks.find(id) }
+func (s *State) Task(id string) *record.Task { return s.tasks.Find(id) }
 
 // TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the finished tasks with
 // that prefix, it only looks at the one with the first ID.
-func (s *State) TaskWithPrefix(namespace, prefix string) (found *TaskRecord) {
-	hasPrefix := func(t *TaskRecord) bool { return strings.HasPrefix(t.ID, prefix) }
-	for _, list := range [][]*TaskRecord{s.namespaces.getOrEmpty(namespace).tasks, s.latecomers.byLine[namespace]} {
+func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
+	hasPrefix := func(t *record.Task) bool { return strings.HasPrefix(t.ID, prefix) }
+	for _, list := range [][]*record.Task{s.namespaces.GetOrEmpty(namespace).Tasks, s.latecomers.ByLine[namespace]} {
 		if i := slices.IndexFunc(list, hasPrefix); i >= 0 {
 			return list[i]
 		}
 	}
 	s.rec.Scan("t/"+prefix, "", func(_ string, rec []byte) bool {
-		if t := mustTask(rec); t.Namespace == namespace {
+		if t := record.MustTask(rec); t.Namespace == namespace {
 			found = t
 		}
 		return false
 	})
 	if found != nil {
-		found.in(s.rec) // it can read a record, so it waits for the end of the scan
+		found.In(s.rec) // it can read a record, so it waits for the end of the scan
 	}
 	return found
 }
 
-// mustTask decodes the record of a finished task. It panics on an error, because the cause is a
-// bug or a damaged disk and the node must not continue.
-func mustTask(rec []byte) *TaskRecord {
-	t, err := decodeTask(rec)
-	if err != nil {
-		panic("scheduler: finished task: " + err.Error())
-	}
-	return t
-}
-
 // Job returns an open or finished job, or nil. The caller must not change it.
-func (s *State) Job(id string) *Job { return s.jobs.find(id) }
+func (s *State) Job(id string) *record.Job { return s.jobs.Find(id) }
 
 // Workers returns the workers by ID.
-func (s *State) Workers() []*Worker { return s.workers.list }
+func (s *State) Workers() []*record.Worker { return s.workers.List }
 
 // Worker returns a worker, or nil.
-func (s *State) Worker(id string) *Worker { return s.workers.get(id) }
+func (s *State) Worker(id string) *record.Worker { return s.workers.Get(id) }
 
 // Counts contains the number of tasks by state. Final tasks count since the farm was founded.
 type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
-	run := uint64(s.workers.running - s.secondAttempts)
-	return Counts{Queued: uint64(len(s.tasks.byID)) - run, Running: run, Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled}
+	run := uint64(s.workers.Running - s.secondAttempts)
+	return Counts{Queued: uint64(len(s.tasks.ByID)) - run, Running: run, Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled}
 }
 
 // Now returns the log time in unix nanoseconds.
@@ -67,18 +64,18 @@ func (s *State) Now() int64 { return s.Clock }
 
 // Live returns up to limit tasks that are not final, by submission. It filters them by
 // namespace and job unless ns or job is empty.
-func (s *State) Live(ns, job string, limit int) []*TaskRecord {
-	out := s.live.where(func(t *TaskRecord) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
+func (s *State) Live(ns, job string, limit int) []*record.Task {
+	out := s.live.Where(func(t *record.Task) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
 	return out[:min(limit, len(out))]
 }
 
 // IsLive reports whether a task exists and is not final.
-func (s *State) IsLive(id string) bool { return s.tasks.byID[id] != nil }
+func (s *State) IsLive(id string) bool { return s.tasks.ByID[id] != nil }
 
 // Finished returns up to limit finished tasks, the newest first. It filters them like Live.
-func (s *State) Finished(ns, job string, limit int) []*TaskRecord {
-	var out []*TaskRecord
-	_, _ = s.FinishedFrom("", math.MaxInt, func(t *TaskRecord) bool { // the empty position is always valid
+func (s *State) Finished(ns, job string, limit int) []*record.Task {
+	var out []*record.Task
+	_, _ = s.FinishedFrom("", math.MaxInt, func(t *record.Task) bool { // the empty position is always valid
 		if len(out) < limit && (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) {
 			out = append(out, t)
 		}
@@ -88,77 +85,239 @@ func (s *State) Finished(ns, job string, limit int) []*TaskRecord {
 }
 
 // Assigned returns the tasks of a worker in the order of their assignment. For a second attempt, the list
-// has the result of TaskRecord.SecondAttempt.
-func (s *State) Assigned(worker string) []*TaskRecord {
-	w := s.workers.get(worker)
+// has the result of Task.SecondAttempt.
+func (s *State) Assigned(worker string) []*record.Task {
+	w := s.workers.Get(worker)
 	if w == nil {
 		return nil
 	}
-	return w.assigned()
-}
-
-// assigned returns the tasks of the worker in the order of their assignment.
-func (w *Worker) assigned() []*TaskRecord {
-	out := slices.Clone(w.tasks)
-	slices.SortFunc(out, func(a, b *TaskRecord) int { return cmp.Compare(a.seq, b.seq) })
-	return out
+	return w.AssignedTasks()
 }
 
 // UniqueHolder returns the ID of the task that holds a unique key, or "".
 func (s *State) UniqueHolder(key string) string {
-	h, there := s.uniqueKeys.owner(key)
-	if !there || h.expired(s.Clock) {
+	h, there := s.uniqueKeys.Owner(key)
+	if !there || h.Expired(s.Clock) {
 		return ""
 	}
-	return h.task
+	return h.Task
 }
 
 // Part returns the bytes of a chunk, or nil if it does not exist.
-func (s *State) Part(h chunk.Hash) []byte { return s.blobs.chunks.read(h) }
+func (s *State) Part(h chunk.Hash) []byte { return s.blobs.Chunks.Read(h) }
 
 // Needed reports whether a client must send a chunk before it refers to it. This is the case if
 // the chunk does not exist or may soon expire.
-func (s *State) Needed(h chunk.Hash) bool { return s.blobs.chunks.needed(h, s.Clock) }
+func (s *State) Needed(h chunk.Hash) bool { return s.blobs.Chunks.Needed(h, s.Clock) }
 
 // Uploads returns the number and the bytes of the chunks without references.
 func (s *State) Uploads() (parts int, bytes uint64) {
-	return len(s.blobs.chunks.leases), s.blobs.chunks.leasedBytes
+	return len(s.blobs.Chunks.Leases), s.blobs.Chunks.LeasedBytes
 }
 
 // Queues returns all queues that have live tasks, settings or parked tasks, by name. It returns
 // at most MaxQueues queues that have only parked tasks.
-func (s *State) Queues() []QueueInfo {
-	out := make([]QueueInfo, 0, len(s.placement.Queues()))
+func (s *State) Queues() []record.QueueInfo {
+	out := make([]record.QueueInfo, 0, len(s.placement.Queues()))
 	for _, q := range s.placement.Queues() {
-		out = append(out, queueInfo(q, s.retention.parked.byQueue))
+		out = append(out, queueInfo(q, s.retention.Parked.ByQueue))
 	}
-	for i, name := range s.retention.parked.queues() {
-		if s.placement.Queue(name) == nil && i < MaxQueues {
+	for i, name := range s.retention.Parked.Queues() {
+		if s.placement.Queue(name) == nil && i < record.MaxQueues {
 			out = append(out, s.Queue(name))
 		}
 	}
-	slices.SortFunc(out, func(a, b QueueInfo) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b record.QueueInfo) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
 // Queue returns a queue with its busiest keys. An unknown queue has no tasks.
-func (s *State) Queue(name string) QueueInfo {
+func (s *State) Queue(name string) record.QueueInfo {
 	q := s.placement.Queue(name)
 	if q == nil {
-		return QueueInfo{Name: name, Parked: int(s.retention.parked.byQueue[name])}
+		return record.QueueInfo{Name: name, Parked: int(s.retention.Parked.ByQueue[name])}
 	}
-	info := queueInfo(q, s.retention.parked.byQueue)
-	for _, k := range q.Busiest(MaxBusiest) {
-		info.Busiest = append(info.Busiest, KeyInfo{k.Name, k.Running, k.Waiting})
+	info := queueInfo(q, s.retention.Parked.ByQueue)
+	for _, k := range q.Busiest(record.MaxBusiest) {
+		info.Busiest = append(info.Busiest, record.KeyInfo{Key: k.Name, Running: k.Running, Waiting: k.Waiting})
 	}
 	return info
 }
 
-func queueInfo(queue *placement.Queue, parked map[string]uint64) QueueInfo {
+func queueInfo(queue *placement.Queue, parked map[string]uint64) record.QueueInfo {
 	q := queue.State()
-	return QueueInfo{Name: q.Name, Parked: int(parked[q.Name]), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
+	return record.QueueInfo{Name: q.Name, Parked: int(parked[q.Name]), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
 		Waiting: q.Tasks - q.Running - q.Deferred, Running: q.Running, Delayed: q.Deferred, Limited: q.Limited, Keys: q.Keys}
 }
 
 // Cluster returns the ID of the cluster. It is empty until FoundCluster sets it.
 func (s *State) Cluster() string { return s.cluster }
+
+// This file has figures for monitoring. Step never reads them, so they may differ between replicas.
+
+// Waiting reports whether a task could start if a worker had capacity, its turn had come and no limit
+// held it back. QueueInfo.Waiting counts these tasks.
+func (s *State) Waiting(t *record.Task) bool {
+	return t.State == record.Queued && t.Placing.Joined() && !t.Awaiting && !t.Blocked() && t.NotBefore <= s.due()
+}
+
+// TakeLost returns the lost attempts since the last call. Call it after each entry, like Effects.
+func (s *State) TakeLost() (lost []record.LostAttempt) {
+	lost, s.workers.Lost = s.workers.Lost, nil
+	return lost
+}
+
+// QueueCounts is like Queues, but only returns names, pauses and numbers of tasks, without Limited.
+// Its time does not depend on the number of keys.
+func (s *State) QueueCounts() (out []record.QueueInfo) {
+	for _, q := range s.placement.Queues() {
+		i := queueInfo(q, s.retention.Parked.ByQueue)
+		out = append(out, record.QueueInfo{Name: i.Name, Paused: i.Paused, Waiting: i.Waiting, Running: i.Running, Delayed: i.Delayed, Parked: i.Parked})
+	}
+	for i, name := range s.retention.Parked.Queues() {
+		if s.placement.Queue(name) == nil && i < record.MaxQueues {
+			out = append(out, s.Queue(name))
+		}
+	}
+	return out
+}
+
+// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only those that use more
+// than half of a limit. If the token is nil, it returns LimitUsages.
+func (s *State) LimitUsagesSeenBy(t *record.Token) []record.LimitUsage {
+	if t == nil {
+		return s.LimitUsages()
+	}
+	return s.namespaceUsages(t)
+}
+
+// LimitUsages returns the usage of the limits of the state.
+func (s *State) LimitUsages() []record.LimitUsage {
+	p := s.placement
+	queueTasks, queueKeys := record.Usage("queue_tasks", 0, record.MaxLive), record.Usage("queue_keys", 0, record.MaxKeys)
+	for _, q := range p.Queues() {
+		x := q.State()
+		queueTasks.Add(x.Name, uint64(x.Tasks))
+		queueKeys.Add(x.Name, uint64(x.Keys))
+	}
+	list := append(s.namespaceUsages(nil), s.retention.Usages(s.moment(), s.steps.Journals.OutputBytes())...)
+	if memory := s.Memory(); memory.Max > 0 {
+		list = append(list, memory)
+	}
+	return append(list, queueTasks, queueKeys,
+		record.Usage("tasks", len(s.tasks.ByID), maxLive(s.Level)),
+		record.Usage("queues", len(p.Queues()), record.MaxQueues),
+		record.Usage("keys", p.Keys(), active.MaxKeys(s.Level)),
+		record.Usage("unique_keys", s.uniqueKeys.Held, maxUniques(s.Level)),
+		record.Usage("needs", p.NeedsSets(), active.MaxNeedsSets),
+		record.Usage("requirements", p.Requirements(false), active.MaxRequirements),
+		record.Usage("keyed_requirements", p.Requirements(true), active.MaxKeyedRequirements),
+		record.Usage("namespaces", s.namespaces.Count(), record.NamespaceLimit(s.Level)),
+		record.Usage("upload_bytes", s.blobs.Chunks.LeasedBytes, blobs.UploadLimitsAt(s.Level).Bytes),
+		record.Usage("file_bytes", s.blobs.Files.WantedBytes(), record.MaxFileBytes),
+		record.Usage("checkpoints", s.checkpoints.Count, MaxCheckpoints),
+		record.Usage("checkpoint_bytes", s.checkpoints.Bytes, MaxTotalCheckpointBytes),
+		record.Usage("jobs", len(s.jobs.Open), record.MaxJobs),
+		record.Usage("schedules", len(s.schedules.ByName), record.MaxSchedules),
+		record.Usage("workers", len(s.workers.List), WorkerLimit(s.Level)),
+		record.Usage("tokens", len(s.access.Tokens.ByID), record.MaxTokens),
+		record.Usage("node_keys", len(s.access.Trust.Members), record.MaxMembers),
+		record.LimitUsage{Name: "audit_events", Used: min(slices.Max(s.access.AuditLog.Count[:]), access.MaxAuditEvents), Max: access.MaxAuditEvents, Expires: true},
+	)
+}
+
+// UnsettledTasks helps a node to estimate the memory of its next flush. The record of a live task
+// is written only by Settle, so an estimate from the written records would miss a burst of
+// submissions.
+//
+// UnsettledTasks calls fn for each live task that has changed since the last Settle, with the
+// prefix and ID that form its key, and with its memory in bytes. changed is the number of all
+// changed tasks, including the finished ones. Pass it as skip to the next call before a Settle: if
+// one call returns 100 and five further tasks change, the next call visits only these five.
+//
+// A task that fn has counted can end before the flush. So the caller should cap its sum at limit,
+// the memory of all live tasks.
+func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, bytes int)) (changed, limit int) {
+	for _, t := range s.dirtyTasks[skip:] {
+		if !t.State.Final() {
+			fn("q/", t.ID, int(t.Counted))
+		}
+	}
+	return len(s.dirtyTasks), int(s.memory.Tasks)
+}
+
+// RealRetention returns the real retention at a log time. It returns nil below the level RetentionByOutcome, where the
+// state does not know it.
+func (s *State) RealRetention(now int64) *record.RealRetention {
+	if s.Level < since.RetentionByOutcome {
+		return nil
+	}
+	since := func(cut int64) int64 {
+		if cut == 0 {
+			return record.Retention
+		}
+		return min(max(now, s.Clock)-cut, record.Retention)
+	}
+	r := &record.RealRetention{Tasks: since(s.retention.Finished.CutTasks), Jobs: since(s.retention.Finished.CutResults), Failed: record.Retention}
+	for _, h := range s.retention.Shelves.ByExpiry {
+		if stay := since(h.Cut); stay < record.Retention {
+			r.Failed = min(r.Failed, stay)
+			r.Queues = append(r.Queues, record.QueueRetention{Queue: strings.TrimPrefix(h.Name, retention.FailureShelf), Failed: stay})
+		}
+	}
+	slices.SortFunc(r.Queues, func(a, b record.QueueRetention) int { return strings.Compare(a.Queue, b.Queue) })
+	return r
+}
+
+// ErrPlace is the error for an invalid position in the list of finished tasks.
+var ErrPlace = errors.New("scheduler: no place in the list of finished tasks")
+
+func parseListPosition(s string) (p retention.ListPosition, err error) {
+	below, rest, ok := strings.Cut(s, ".")
+	ended, id, more := strings.Cut(rest, ".")
+	p.ID = id
+	if p.Below, err = strconv.ParseUint(below, 10, 64); err != nil || !ok || !more {
+		return p, ErrPlace
+	}
+	if p.Ended, err = strconv.ParseInt(ended, 10, 64); err != nil {
+		return p, ErrPlace
+	}
+	return p, nil
+}
+
+// FinishedFrom calls fn for finished tasks, the newest first. It stops after look tasks, or if
+// fn returns false. from is a position that an earlier call returned, or "" for the newest
+// task. next is the position after the last task, or "" at the end. Error: ErrPlace.
+func (s *State) FinishedFrom(from string, look int, fn func(*record.Task) bool) (next string, err error) {
+	p := retention.ListPosition{Below: s.retention.Finished.Next, Ended: s.Clock + 1}
+	if from != "" {
+		if p, err = parseListPosition(from); err != nil {
+			return "", err
+		}
+		p.Below = min(p.Below, s.retention.Finished.Next)
+	}
+	own := s.retention.UnlistedBehind(p, look)
+	list := retention.Lookup{From: &s.retention.Finished}
+	for ; look > 0; look-- {
+		var l record.Listed
+		if p.Below > s.retention.Finished.First {
+			l = *list.At(p.Below - 1)
+		} else if len(own) == 0 {
+			return "", nil
+		}
+		if len(own) > 0 && (p.Below <= s.retention.Finished.First || own[0].At > l.At) {
+			p.Ended, p.ID = own[0].At, own[0].ID
+			l, own = own[0], own[1:]
+		} else {
+			p.Below--
+		}
+		hasRecord := l.IsTask() && !s.retention.IsOverwritten(l.ID, l.At, s.moment())
+		if hasRecord && !fn(record.MustTask(s.rec.Get(l.Key())).In(s.rec)) {
+			break
+		}
+	}
+	if p.Below <= s.retention.Finished.First && len(own) == 0 {
+		return "", nil
+	}
+	return p.String(), nil
+}

@@ -5,25 +5,27 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // limitedToken returns a token that sees only the namespaces and the loop l.
-func (l *lab) limitedToken() *Token {
-	grant := Grant{Name: "guest", Key: testKey("guest"), Role: RoleRun, Namespaces: []string{"l*"}, Queues: allNames}
-	l.do(&As{l.tokens["a"], &CreateToken{Grant: grant}})
-	return l.state.Token(TokenID(grant.Name, grant.Key))
+func (l *lab) limitedToken() *record.Token {
+	grant := record.Grant{Name: "guest", Key: testKey("guest"), Role: record.RoleRun, Namespaces: []string{"l*"}, Queues: allNames}
+	l.do(&record.As{Token: l.tokens["a"], Command: &record.CreateToken{Grant: grant}})
+	return l.state.Token(record.TokenID(grant.Name, grant.Key))
 }
 
 // joinWorker adds a worker that can run loops, but no programs.
 func (l *lab) joinWorker(id string) {
-	offer := Offer{Amounts: resources.Amounts{CPUs: 1}}
-	l.do(&WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: 1, Offer: offer, Has: []string{"level:9"}})
+	offer := record.Offer{Amounts: resources.Amounts{CPUs: 1}}
+	l.do(&record.WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: 1, Offer: offer, Has: []string{"level:9"}})
 }
 
 // waitOnHolder lets the second round of a loop with a large namespace wait on w, behind a job that only w can run.
-func (l *lab) waitOnHolder(ofLoop, ofJob TaskOptions) {
-	large := Delta{Put: []Item{{Key: "v/x", Value: make([]byte, 400<<10)}}}
-	l.do(&Submit{ID: "set", Namespace: "l0", Kind: Patch, Body: large.Encode()})
+func (l *lab) waitOnHolder(ofLoop, ofJob record.TaskOptions) {
+	large := record.Delta{Put: []record.Item{{Key: "v/x", Value: make([]byte, 400<<10)}}}
+	l.do(&record.Submit{ID: "set", Namespace: "l0", Kind: record.Patch, Body: large.Encode()})
 	l.loop("l", 1, 3, ofLoop)
 	l.joinWorker("x")
 	ofJob.Needs = []string{"arch:amd64"}
@@ -32,8 +34,8 @@ func (l *lab) waitOnHolder(ofLoop, ofJob TaskOptions) {
 }
 
 func TestRoundNamesTheWorkInItsWay(t *testing.T) {
-	var plain TaskOptions
-	const below = commonTurns - 1 // these cases need a job that takes the slot of a loop
+	var plain record.TaskOptions
+	const below = since.CommonTurns - 1 // these cases need a job that takes the slot of a loop
 	for _, c := range []struct {
 		name          string
 		level         uint64
@@ -41,24 +43,24 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 		submit        func(*lab)
 		want, limited string // for an administrator, and for a token that sees only the loop
 	}{{
-		name: "its own long cells", level: commonTurns, slots: 1,
+		name: "its own long cells", level: since.CommonTurns, slots: 1,
 		submit: func(l *lab) { l.loop("l", 3, 3, plain) },
 	}, {
-		name: "its share of the slots", level: commonTurns, slots: 2,
+		name: "its share of the slots", level: since.CommonTurns, slots: 2,
 		submit: func(l *lab) {
 			l.submit("b", 1, plain)
 			l.loop("l", 3, 3, plain)
 		},
 	}, {
-		name: "a stopped loop beside a job", level: commonTurns, slots: 1,
+		name: "a stopped loop beside a job", level: since.CommonTurns, slots: 1,
 		submit: func(l *lab) {
 			l.loop("l", 1, 3, plain)
 			l.submit("b", 3, plain)
-			l.do(&As{l.tokens["a"], &ChangeStep{ID: "l", Change: StopStep}})
+			l.do(&record.As{Token: l.tokens["a"], Command: &record.ChangeStep{ID: "l", Change: record.StopStep}})
 			l.finish(1)
 		},
 	}, {
-		name: "a colleague's job", level: commonTurns, slots: 1,
+		name: "a colleague's job", level: since.CommonTurns, slots: 1,
 		submit: func(l *lab) {
 			l.submit("b", 3, plain)
 			l.loop("l", 1, 3, plain)
@@ -66,7 +68,7 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 		want:    "round 1 waits for worker w, which runs job b",
 		limited: "round 1 waits for a worker, such as one that runs another job",
 	}, {
-		name: "several workers", level: commonTurns, slots: 1,
+		name: "several workers", level: since.CommonTurns, slots: 1,
 		submit: func(l *lab) {
 			l.singles("B", 1, plain)
 			l.joinWorker("x")
@@ -76,7 +78,7 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 		want:    "round 1 waits for one of 2 workers, such as w, which runs task B-0",
 		limited: "round 1 waits for a worker, such as one that runs another task",
 	}, {
-		name: "its token's job", level: commonTurns, slots: 1,
+		name: "its token's job", level: since.CommonTurns, slots: 1,
 		submit: func(l *lab) {
 			l.submit("a", 3, plain)
 			l.loop("l", 1, 3, plain)
@@ -85,7 +87,7 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 		limited: "round 1 waits for a worker, such as one that runs another job; " +
 			"it is behind another job of the same token, which only a higher --priority passes",
 	}, {
-		name: "another loop", level: commonTurns, slots: 1,
+		name: "another loop", level: since.CommonTurns, slots: 1,
 		submit: func(l *lab) {
 			l.loop("m", 1, 3, plain)
 			l.loop("l", 1, 3, plain)
@@ -93,19 +95,19 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 		want:    "round 1 waits for worker w, which runs loop m",
 		limited: "round 1 waits for a worker, such as one that runs another loop",
 	}, {
-		name: "a task in its namespace", level: commonTurns, slots: 2,
+		name: "a task in its namespace", level: since.CommonTurns, slots: 2,
 		submit: func(l *lab) {
-			l.do(&As{l.tokens["b"], &Submit{ID: "long", Namespace: "l0", Kind: Run}})
+			l.do(&record.As{Token: l.tokens["b"], Command: &record.Submit{ID: "long", Namespace: "l0", Kind: record.Run}})
 			l.loop("l", 1, 3, plain)
 		},
 		want:    "round 1 waits for namespace l0, where task long runs on worker w",
 		limited: "round 1 waits for namespace l0, where task long runs on worker w",
 	}, {
-		name: "a limit", level: commonTurns, slots: 2,
+		name: "a limit", level: since.CommonTurns, slots: 2,
 		submit: func(l *lab) {
-			l.do(&SetQueue{Name: "q", Concurrency: new(uint32(1))})
-			l.submit("b", 1, TaskOptions{Queue: "q"})
-			l.loop("l", 1, 3, TaskOptions{Queue: "q"})
+			l.do(&record.SetQueue{Name: "q", Concurrency: new(uint32(1))})
+			l.submit("b", 1, record.TaskOptions{Queue: "q"})
+			l.loop("l", 1, 3, record.TaskOptions{Queue: "q"})
 		},
 		want:    "round 1 waits for queue q, 1 of at most 1 run",
 		limited: "round 1 waits for queue q, 1 of at most 1 run",
@@ -142,8 +144,8 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 }
 
 func TestAssignedTaskNamesTheWorkInItsWay(t *testing.T) {
-	l := newLab(t, commonTurns-1, 1)
-	l.waitOnHolder(TaskOptions{}, TaskOptions{})
+	l := newLab(t, since.CommonTurns-1, 1)
+	l.waitOnHolder(record.TaskOptions{}, record.TaskOptions{})
 	reasons, late := l.state.WaitReasons(), l.state.Clock+notableWait
 	if got, want := reasons.OfTask(l.state.Head("l0"), nil, late), "worker w, which runs job b"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -154,8 +156,8 @@ func TestAssignedTaskNamesTheWorkInItsWay(t *testing.T) {
 }
 
 func TestQueuedTaskNamesTheWorkAheadOfIt(t *testing.T) {
-	var plain TaskOptions
-	keyed := TaskOptions{Key: "k"}
+	var plain record.TaskOptions
+	keyed := record.TaskOptions{Key: "k"}
 	for _, c := range []struct {
 		name           string
 		submit         func(*lab) // ends with the task B-0
@@ -187,7 +189,7 @@ func TestQueuedTaskNamesTheWorkAheadOfIt(t *testing.T) {
 		name: "its token's job for other workers",
 		submit: func(l *lab) {
 			l.submit("a", 1, plain)
-			l.submit("b", 2, TaskOptions{Needs: []string{"label:gpu=1"}})
+			l.submit("b", 2, record.TaskOptions{Needs: []string{"label:gpu=1"}})
 			l.singles("B", 1, plain)
 		},
 	}, {
@@ -225,21 +227,21 @@ func TestQueuedTaskNamesTheWorkAheadOfIt(t *testing.T) {
 		name: "a higher priority",
 		submit: func(l *lab) {
 			l.submit("a", 2, plain)
-			l.do(&As{l.tokens["b"], &Submit{ID: "B-0", Kind: Run, Priority: -1}})
+			l.do(&record.As{Token: l.tokens["b"], Command: &record.Submit{ID: "B-0", Kind: record.Run, Priority: -1}})
 		},
 		named:   "; it is behind job a, which has a higher priority",
 		unnamed: "; it is behind another job, which has a higher priority",
 	}} {
 		t.Run(c.name, func(t *testing.T) {
 			const busy = "a worker, all are busy or draining"
-			l := newLab(t, commonTurns, 1)
+			l := newLab(t, since.CommonTurns, 1)
 			guest := l.limitedToken()
 			if c.hasNoTokens {
-				l, guest = labWithoutTokens(t, commonTurns, 1), nil
+				l, guest = labWithoutTokens(t, since.CommonTurns, 1), nil
 			}
 			c.submit(l)
 			task := l.state.Task("B-0")
-			describe := func(token *Token) string {
+			describe := func(token *record.Token) string {
 				return cmp.Or(l.state.WaitReasons().OfTask(task, token, 0), l.state.WaitsFor(task))
 			}
 			if got := describe(nil); got != busy+c.named {

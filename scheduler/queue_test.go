@@ -13,15 +13,17 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // ---- random commands for queues ----
 
 var queueNames = []string{"default", "q1", "q2"}
 
-func (g *traffic) addQueueOptions(c *Submit) {
+func (g *traffic) addQueueOptions(c *record.Submit) {
 	if c.Options == nil {
-		c.Options = &TaskOptions{}
+		c.Options = &record.TaskOptions{}
 	}
 	o := c.Options
 	o.Queue = []string{"", "q1", "q2"}[g.rnd.IntN(3)]
@@ -33,27 +35,27 @@ func (g *traffic) addQueueOptions(c *Submit) {
 	}
 }
 
-func (g *traffic) unique() *UniqueKey {
-	u := &UniqueKey{Key: fmt.Sprint("u/", g.rnd.IntN(4)), While: While(1 + g.rnd.IntN(3))}
-	if u.While == WhilePeriod {
-		u.Period = 1 + g.rnd.Int64N(5*second)
+func (g *traffic) unique() *record.UniqueKey {
+	u := &record.UniqueKey{Key: fmt.Sprint("u/", g.rnd.IntN(4)), While: record.While(1 + g.rnd.IntN(3))}
+	if u.While == record.WhilePeriod {
+		u.Period = 1 + g.rnd.Int64N(5*record.Second)
 	}
 	return u
 }
 
-func (g *traffic) bounds() *LimiterSettings {
-	b := &LimiterSettings{}
+func (g *traffic) bounds() *record.LimiterSettings {
+	b := &record.LimiterSettings{}
 	if g.one(2) {
 		b.Concurrency = g.rnd.Uint32N(4)
 	}
 	if g.one(2) {
-		b.Rate = Rate{Count: 1 + g.rnd.Uint32N(5), Period: second/10 + g.rnd.Int64N(10*second), Burst: g.rnd.Uint32N(4)}
+		b.Rate = record.Rate{Count: 1 + g.rnd.Uint32N(5), Period: record.Second/10 + g.rnd.Int64N(10*record.Second), Burst: g.rnd.Uint32N(4)}
 	}
 	return b
 }
 
-func (g *traffic) setQueue() Command {
-	c := &SetQueue{Name: queueNames[g.rnd.IntN(len(queueNames))]}
+func (g *traffic) setQueue() record.Command {
+	c := &record.SetQueue{Name: queueNames[g.rnd.IntN(len(queueNames))]}
 	if g.one(2) {
 		p := g.one(4)
 		c.Paused = &p
@@ -79,7 +81,7 @@ type flow struct {
 }
 
 type heldKey struct {
-	task  *TaskRecord
+	task  *record.Task
 	until int64
 }
 
@@ -87,7 +89,7 @@ func newFlow() flow {
 	return flow{map[string][]int64{}, map[string]placement.Rate{}, map[string]bool{}, map[string]*heldKey{}}
 }
 
-func namesOf(t *TaskRecord) (queue, key string) {
+func namesOf(t *record.Task) (queue, key string) {
 	queue = "default"
 	if o := t.Options; o != nil {
 		key = o.Key
@@ -109,16 +111,16 @@ func (s *State) queueState(name string) placement.QueueState {
 // keyStates returns all keys of a queue, the busiest first.
 func (s *State) keyStates(name string) []placement.KeyState {
 	if q := s.placement.Queue(name); q != nil {
-		return q.Busiest(MaxKeys)
+		return q.Busiest(record.MaxKeys)
 	}
 	return nil
 }
 
 // countRunningTasks counts the running tasks of a queue, or of a key.
 func (s *State) countRunningTasks(name, key string) (n int) {
-	for _, t := range s.tasks.byID {
+	for _, t := range s.tasks.ByID {
 		q, k := namesOf(t)
-		if t.State == Running && q == name && (key == "" || k == key) {
+		if t.State == record.Running && q == name && (key == "" || k == key) {
 			n++
 		}
 	}
@@ -128,9 +130,9 @@ func (s *State) countRunningTasks(name, key string) (n int) {
 // held reports whether limits stop further attempts of a queue or key. next is the memory of its
 // rate. until is the time at which the rate allows the next attempt, if nothing else holds it back.
 func (s *State) held(b placement.Limits, next int64, name, key string) (held bool, until int64) {
-	claims := len(s.live.where(func(t *TaskRecord) bool {
+	claims := len(s.live.Where(func(t *record.Task) bool {
 		q, k := namesOf(t)
-		return t.placing.HasClaim() && q == name && (key == "" || k == key)
+		return t.Placing.HasClaim() && q == name && (key == "" || k == key)
 	}))
 	switch {
 	case key == "" && s.queueState(name).Paused, b.Concurrency > 0 && s.countRunningTasks(name, key)+claims >= int(b.Concurrency):
@@ -148,8 +150,8 @@ func (s *State) held(b placement.Limits, next int64, name, key string) (held boo
 }
 
 // canStart reports whether a task can start as soon as a worker has capacity.
-func (s *State) canStart(t *TaskRecord) bool {
-	if t.placing.HasClaim() {
+func (s *State) canStart(t *record.Task) bool {
+	if t.Placing.HasClaim() {
 		return true
 	}
 	name, key := namesOf(t)
@@ -160,9 +162,9 @@ func (s *State) canStart(t *TaskRecord) bool {
 			held, _ = s.held(q.KeyLimits, k.Next, name, key)
 		}
 	}
-	if j := s.jobs.open[t.Job]; j != nil && j.Concurrency > 0 && t.FoldOf == "" {
-		running := s.live.where(func(o *TaskRecord) bool {
-			return o.Job == t.Job && o.FoldOf == "" && (o.State == Running || o.placing.HasClaim())
+	if j := s.jobs.Open[t.Job]; j != nil && j.Concurrency > 0 && t.FoldOf == "" {
+		running := s.live.Where(func(o *record.Task) bool {
+			return o.Job == t.Job && o.FoldOf == "" && (o.State == record.Running || o.Placing.HasClaim())
 		})
 		held = held || len(running) >= int(j.Concurrency)
 	}
@@ -170,7 +172,7 @@ func (s *State) canStart(t *TaskRecord) bool {
 }
 
 // record follows the effects of a command, which the state has already applied.
-func (f *flow) record(s *State, effects []Effect) error {
+func (f *flow) record(s *State, effects []record.Effect) error {
 	for name, rate := range f.rates { // forget the starts if the rate has changed
 		queue, key, _ := strings.Cut(name, "/")
 		is := s.queueState(queue).Limits.Rate
@@ -183,14 +185,14 @@ func (f *flow) record(s *State, effects []Effect) error {
 		}
 	}
 	for _, e := range effects {
-		if e.Kind == TaskEnded || e.Kind == Assigned { // the same command can have created the task
+		if e.Kind == record.TaskEnded || e.Kind == record.Assigned { // the same command can have created the task
 			f.recordPassedKey(s, e.Task)
 		}
-		if e.Kind == TaskEnded {
+		if e.Kind == record.TaskEnded {
 			delete(f.first, e.Task.ID) // a retry of the task can hold the key again
 			f.recordPeriod(s, e.Task)
 		}
-		if e.Kind != Assigned {
+		if e.Kind != record.Assigned {
 			continue
 		}
 		f.first[e.Task.ID] = true
@@ -212,19 +214,19 @@ func (f *flow) record(s *State, effects []Effect) error {
 }
 
 // recordPassedKey makes a task the owner of its unique key if its parent was.
-func (f *flow) recordPassedKey(s *State, t *TaskRecord) {
-	u := t.Options.unique()
-	if u == nil || s.Level < passedKeys {
+func (f *flow) recordPassedKey(s *State, t *record.Task) {
+	u := t.Options.UniqueOrNil()
+	if u == nil || s.Level < since.PassedKeys {
 		return
 	}
-	if h := f.owners[u.Key]; h != nil && h.task.ID == t.Parent && h.task.State == Succeeded {
+	if h := f.owners[u.Key]; h != nil && h.task.ID == t.Parent && h.task.State == record.Succeeded {
 		f.owners[u.Key] = &heldKey{t, max(h.until, t.Submitted+u.Period)}
 	}
 }
 
 // recordPeriod makes a task that has ended the owner of its unique key, if its period lasts and the key is not known yet.
-func (f *flow) recordPeriod(s *State, t *TaskRecord) {
-	u := t.Options.unique()
+func (f *flow) recordPeriod(s *State, t *record.Task) {
+	u := t.Options.UniqueOrNil()
 	if u == nil || t.Submitted+u.Period <= s.Clock {
 		return
 	}
@@ -263,24 +265,24 @@ func (f *flow) check(s *State) error {
 		}
 		return is[name]
 	}
-	for _, t := range s.tasks.byID {
-		if t.Kind != Run {
+	for _, t := range s.tasks.ByID {
+		if t.Kind != record.Run {
 			continue
 		}
 		name, key := namesOf(t)
 		for _, id := range []string{name, name + "/" + key}[:1+min(len(key), 1)] {
 			n := of(id)
 			n.live++
-			if t.State == Running {
+			if t.State == record.Running {
 				n.running++
 			}
-			if s.isDelayed(t) || t.awaiting || t.Blocked() {
+			if s.isDelayed(t) || t.Awaiting || t.Blocked() {
 				n.deferred++
 			}
 		}
 	}
 	for _, c := range candidates(s) {
-		if c.placing.HasClaim() { // it waits for no limit
+		if c.Placing.HasClaim() { // it waits for no limit
 			continue
 		}
 		name, key := namesOf(c)
@@ -306,7 +308,7 @@ func (f *flow) check(s *State) error {
 		q := queue.State()
 		n := of(q.Name)
 		if q.Tasks != n.live || q.Running != n.running || q.Waiting != n.units || q.Deferred != n.deferred ||
-			q.Tasks == 0 && q.Settings == (placement.Settings{By: q.By}) && q.Keys == 0 && q.Name != DefaultQueue {
+			q.Tasks == 0 && q.Settings == (placement.Settings{By: q.By}) && q.Keys == 0 && q.Name != record.DefaultQueue {
 			return fmt.Errorf("queue %s has %+v, counted %+v", q.Name, *n, q)
 		}
 		byKeys := 0
@@ -347,20 +349,20 @@ func (f *flow) check(s *State) error {
 
 // checkUnique checks that the right task holds each unique key.
 func (f *flow) checkUnique(s *State) error {
-	for _, t := range s.tasks.byID {
+	for _, t := range s.tasks.ByID {
 		f.recordPassedKey(s, t)
 	}
 	for key, h := range f.owners {
 		u := h.task.Options.Unique
-		begun := u.While == WhileQueued && f.first[h.task.ID]
-		released := u.While == WhilePeriod || s.tasks.byID[h.task.ID] == nil || begun
+		begun := u.While == record.WhileQueued && f.first[h.task.ID]
+		released := u.While == record.WhilePeriod || s.tasks.ByID[h.task.ID] == nil || begun
 		if released && h.until <= s.Clock {
 			delete(f.owners, key)
 		}
 	}
-	for _, t := range s.tasks.byID {
-		u := t.Options.unique()
-		if u == nil || u.While == WhileQueued && f.first[t.ID] || u.While == WhilePeriod && t.Submitted+u.Period <= s.Clock {
+	for _, t := range s.tasks.ByID {
+		u := t.Options.UniqueOrNil()
+		if u == nil || u.While == record.WhileQueued && f.first[t.ID] || u.While == record.WhilePeriod && t.Submitted+u.Period <= s.Clock {
 			continue
 		}
 		switch h := f.owners[u.Key]; {
@@ -383,46 +385,46 @@ func (f *flow) checkUnique(s *State) error {
 		}
 	}
 	s.rec.Scan("U/", "", func(string, []byte) bool { stored++; return true })
-	if stored != s.uniqueKeys.held {
-		return fmt.Errorf("%d unique keys are stored, %d counted", stored, s.uniqueKeys.held)
+	if stored != s.uniqueKeys.Held {
+		return fmt.Errorf("%d unique keys are stored, %d counted", stored, s.uniqueKeys.Held)
 	}
 	return nil
 }
 
 // ---- transcripts ----
 
-func (f fields) unique() *UniqueKey {
+func (f fields) unique() *record.UniqueKey {
 	w := f.list("unique")
 	if len(w) < 2 {
 		return nil
 	}
-	u := &UniqueKey{Key: w[0]}
+	u := &record.UniqueKey{Key: w[0]}
 	switch w[1] {
 	case "queued":
-		u.While = WhileQueued
+		u.While = record.WhileQueued
 	case "running":
-		u.While = WhileRunning
+		u.While = record.WhileRunning
 	default:
 		n, _ := strconv.ParseFloat(w[1], 64)
-		u.While, u.Period = WhilePeriod, int64(n*float64(second))
+		u.While, u.Period = record.WhilePeriod, int64(n*float64(record.Second))
 	}
 	return u
 }
 
-func (f fields) limits(prefix string) (conc *uint32, rate *Rate) {
+func (f fields) limits(prefix string) (conc *uint32, rate *record.Rate) {
 	if n := f.number(prefix+"conc", -1); n >= 0 {
 		conc = new(uint32(n))
 	}
 	if count, period, ok := strings.Cut(f.text(prefix+"rate", ""), "/"); ok {
 		n, _ := strconv.Atoi(count)
 		x, _ := strconv.ParseFloat(period, 64)
-		rate = &Rate{Count: uint32(n), Period: int64(x * float64(second)), Burst: uint32(f.number(prefix+"burst", 0))}
+		rate = &record.Rate{Count: uint32(n), Period: int64(x * float64(record.Second)), Burst: uint32(f.number(prefix+"burst", 0))}
 	}
 	return conc, rate
 }
 
-func (p *player) setQueue(name string) Command {
-	c := &SetQueue{Name: name}
+func (p *player) setQueue(name string) record.Command {
+	c := &record.SetQueue{Name: name}
 	c.Concurrency, c.Rate = p.f.limits("")
 	c.KeyConcurrency, c.KeyRate = p.f.limits("key")
 	if paused := p.f.has("pause"); paused || p.f.has("resume") {
@@ -449,15 +451,15 @@ func (p *player) queues() (out []string) {
 // ---- encoding and limits ----
 
 func TestSetQueueRoundTrip(t *testing.T) {
-	one, two, r := new(uint32(1)), new(uint32(2)), &Rate{10, second, 2}
-	for _, c := range []*SetQueue{{Name: "q"}, {Name: "q", Paused: new(true)}, {Name: "q", Concurrency: one}, {Name: "q", KeyRate: r}, {"q", new(false), one, r, two, &Rate{}}} {
+	one, two, r := new(uint32(1)), new(uint32(2)), &record.Rate{Count: 10, Period: record.Second, Burst: 2}
+	for _, c := range []*record.SetQueue{{Name: "q"}, {Name: "q", Paused: new(true)}, {Name: "q", Concurrency: one}, {Name: "q", KeyRate: r}, {Name: "q", Paused: new(false), Concurrency: one, Rate: r, KeyConcurrency: two, KeyRate: &record.Rate{}}} {
 		enc := c.AppendTo(nil)
 		r := wire.NewReader(enc)
-		if got, err := DecodeCommand(r); err != nil || r.Done() != nil || !reflect.DeepEqual(got, c) {
+		if got, err := record.DecodeCommand(r); err != nil || r.Done() != nil || !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v: %+v, %v", c, got, err)
 		}
 		for i := range enc {
-			if _, err := DecodeCommand(wire.NewReader(enc[:i])); !errors.Is(err, wire.ErrCorrupt) {
+			if _, err := record.DecodeCommand(wire.NewReader(enc[:i])); !errors.Is(err, wire.ErrCorrupt) {
 				t.Errorf("%+v cut at %d: %v", c, i, err)
 			}
 		}
@@ -466,68 +468,68 @@ func TestSetQueueRoundTrip(t *testing.T) {
 
 func TestQueueLimits(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	set := func(name string, b LimiterSettings, want Code) {
+	set := func(name string, b record.LimiterSettings, want record.Code) {
 		t.Helper()
-		for _, c := range []*SetQueue{{Name: name, Concurrency: &b.Concurrency, Rate: &b.Rate}, {Name: name, KeyConcurrency: &b.Concurrency, KeyRate: &b.Rate}} {
+		for _, c := range []*record.SetQueue{{Name: name, Concurrency: &b.Concurrency, Rate: &b.Rate}, {Name: name, KeyConcurrency: &b.Concurrency, KeyRate: &b.Rate}} {
 			if r := s.Step(c); r.Code != want {
 				t.Errorf("%s %+v: %+v", name, b, r)
 			}
 		}
 	}
-	set("a/b", LimiterSettings{}, Invalid)
-	set("q", LimiterSettings{Concurrency: MaxLive + 1}, Invalid)
-	for _, r := range []Rate{{Count: 1}, {Period: second}, {Burst: 2}, {MaxRateCount + 1, second, 0}, {1, 1, 0}, {1, MaxRatePeriod + 1, 0}, {2, MaxRatePeriod, 3},
-		{1_000_000, second / 2, 0}} {
-		set("q", LimiterSettings{Rate: r}, Invalid)
+	set("a/b", record.LimiterSettings{}, record.Invalid)
+	set("q", record.LimiterSettings{Concurrency: record.MaxLive + 1}, record.Invalid)
+	for _, r := range []record.Rate{{Count: 1}, {Period: record.Second}, {Burst: 2}, {Count: record.MaxRateCount + 1, Period: record.Second, Burst: 0}, {Count: 1, Period: 1, Burst: 0}, {Count: 1, Period: record.MaxRatePeriod + 1, Burst: 0}, {Count: 2, Period: record.MaxRatePeriod, Burst: 3},
+		{Count: 1_000_000, Period: record.Second / 2, Burst: 0}} {
+		set("q", record.LimiterSettings{Rate: r}, record.Invalid)
 	}
 	if len(s.placement.Queues()) != 1 || len(s.settled()) != 1 {
 		t.Errorf("what was refused left something: %v", s.settled())
 	}
-	set("q", LimiterSettings{MaxLive, Rate{1, MaxRatePeriod, 1}}, OK)
-	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "a/b"}}, Invalid, "queue")
-	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Key: strings.Repeat("x", MaxKeyBytes+1)}}, Limit, fmt.Sprint(MaxKeyBytes))
-	submitted(t, s, Submit{ID: "a", Kind: Drop, Namespace: "n", Options: &TaskOptions{Queue: "q"}}, Invalid, "no worker")
-	for _, u := range []UniqueKey{{}, {Key: "k"}, {Key: "k", While: WhileQueued, Period: 1}, {Key: "k", While: WhilePeriod}, {Key: "k", While: WhilePeriod + 1},
-		{Key: "k", While: WhilePeriod, Period: MaxUniqueFor + 1}, {Key: strings.Repeat("x", MaxKeyBytes+1), While: WhileQueued}} {
-		submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Unique: &u}}, Invalid, "unique key")
+	set("q", record.LimiterSettings{Concurrency: record.MaxLive, Rate: record.Rate{Count: 1, Period: record.MaxRatePeriod, Burst: 1}}, record.OK)
+	submitted(t, s, record.Submit{ID: "a", Options: &record.TaskOptions{Queue: "a/b"}}, record.Invalid, "queue")
+	submitted(t, s, record.Submit{ID: "a", Options: &record.TaskOptions{Key: strings.Repeat("x", record.MaxKeyBytes+1)}}, record.Limit, fmt.Sprint(record.MaxKeyBytes))
+	submitted(t, s, record.Submit{ID: "a", Kind: record.Drop, Namespace: "n", Options: &record.TaskOptions{Queue: "q"}}, record.Invalid, "no worker")
+	for _, u := range []record.UniqueKey{{}, {Key: "k"}, {Key: "k", While: record.WhileQueued, Period: 1}, {Key: "k", While: record.WhilePeriod}, {Key: "k", While: record.WhilePeriod + 1},
+		{Key: "k", While: record.WhilePeriod, Period: record.MaxUniqueFor + 1}, {Key: strings.Repeat("x", record.MaxKeyBytes+1), While: record.WhileQueued}} {
+		submitted(t, s, record.Submit{ID: "a", Options: &record.TaskOptions{Unique: &u}}, record.Invalid, "unique key")
 	}
-	s.Step(&OpenJob{ID: "j"})
-	submitted(t, s, Submit{ID: "a", Job: "j", Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileQueued}}}, Invalid, "job")
-	for i := len(s.placement.Queues()); i < MaxQueues; i++ {
-		submitted(t, s, Submit{ID: fmt.Sprint("q", i), Options: &TaskOptions{Queue: fmt.Sprint("x", i)}}, OK, "")
+	s.Step(&record.OpenJob{ID: "j"})
+	submitted(t, s, record.Submit{ID: "a", Job: "j", Options: &record.TaskOptions{Unique: &record.UniqueKey{Key: "k", While: record.WhileQueued}}}, record.Invalid, "job")
+	for i := len(s.placement.Queues()); i < record.MaxQueues; i++ {
+		submitted(t, s, record.Submit{ID: fmt.Sprint("q", i), Options: &record.TaskOptions{Queue: fmt.Sprint("x", i)}}, record.OK, "")
 	}
-	submitted(t, s, Submit{ID: "a", Options: &TaskOptions{Queue: "more"}}, Limit, "queues")
-	if r := s.Step(&SetQueue{Name: "more"}); r.Code != Limit {
+	submitted(t, s, record.Submit{ID: "a", Options: &record.TaskOptions{Queue: "more"}}, record.Limit, "queues")
+	if r := s.Step(&record.SetQueue{Name: "more"}); r.Code != record.Limit {
 		t.Errorf("%+v", r)
 	}
-	submitted(t, s, Submit{ID: "a"}, OK, "")
-	s.uniqueKeys.held = MaxUniques
-	submitted(t, s, Submit{ID: "b", Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileQueued}}}, Limit, "unique keys")
+	submitted(t, s, record.Submit{ID: "a"}, record.OK, "")
+	s.uniqueKeys.Held = record.MaxUniques
+	submitted(t, s, record.Submit{ID: "b", Options: &record.TaskOptions{Unique: &record.UniqueKey{Key: "k", While: record.WhileQueued}}}, record.Limit, "unique keys")
 }
 
 // TestManyKeys checks the limit of keys, that keys without tasks are removed, and that a key
 // whose tasks cannot start does not slow down the others.
 func TestManyKeys(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	s.Step(&SetQueue{Name: "q", KeyConcurrency: new(uint32(1))})
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	s.Step(&record.SetQueue{Name: "q", KeyConcurrency: new(uint32(1))})
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	const keys = 2_000
-	s.fillPlacement("other", MaxKeys-keys, true)
+	s.fillPlacement("other", record.MaxKeys-keys, true)
 	for i := range keys {
-		submitted(t, s, Submit{ID: fmt.Sprint("t", i), Options: &TaskOptions{Queue: "q", Key: fmt.Sprint(i)}}, OK, "")
+		submitted(t, s, record.Submit{ID: fmt.Sprint("t", i), Options: &record.TaskOptions{Queue: "q", Key: fmt.Sprint(i)}}, record.OK, "")
 	}
-	submitted(t, s, Submit{ID: "more", Options: &TaskOptions{Queue: "q", Key: "more"}}, Limit, "keys")
-	submitted(t, s, Submit{ID: "more", Options: &TaskOptions{Queue: "q", Key: "7"}}, OK, "")
-	s.Step(&Cancel{ID: fmt.Sprint("t", keys-1)})
-	submitted(t, s, Submit{ID: "another", Options: &TaskOptions{Queue: "q", Key: "another"}}, OK, "")
-	for id := range s.tasks.byID {
-		s.Step(&Cancel{ID: id})
+	submitted(t, s, record.Submit{ID: "more", Options: &record.TaskOptions{Queue: "q", Key: "more"}}, record.Limit, "keys")
+	submitted(t, s, record.Submit{ID: "more", Options: &record.TaskOptions{Queue: "q", Key: "7"}}, record.OK, "")
+	s.Step(&record.Cancel{ID: fmt.Sprint("t", keys-1)})
+	submitted(t, s, record.Submit{ID: "another", Options: &record.TaskOptions{Queue: "q", Key: "another"}}, record.OK, "")
+	for id := range s.tasks.ByID {
+		s.Step(&record.Cancel{ID: id})
 	}
 	for _, x := range s.Assigned("w") {
-		s.Step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Stopped})
+		s.Step(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: record.Stopped})
 	}
-	if left := s.placement.Keys() - (MaxKeys - keys); left != 0 || len(s.tasks.byID) != 0 {
-		t.Errorf("%d keys of %d tasks are left", left, len(s.tasks.byID))
+	if left := s.placement.Keys() - (record.MaxKeys - keys); left != 0 || len(s.tasks.ByID) != 0 {
+		t.Errorf("%d keys of %d tasks are left", left, len(s.tasks.ByID))
 	}
 }
 
@@ -535,24 +537,24 @@ func TestManyKeys(t *testing.T) {
 // effect even before that.
 func TestUniqueKeysExpire(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	for i := range 3 * maxExpiredKeys {
-		submitted(t, s, Submit{ID: fmt.Sprint("t", i), Options: &TaskOptions{Unique: &UniqueKey{fmt.Sprint("k", i), WhilePeriod, second + int64(i)}}}, OK, "")
+	for i := range 3 * record.MaxExpiredKeys {
+		submitted(t, s, record.Submit{ID: fmt.Sprint("t", i), Options: &record.TaskOptions{Unique: &record.UniqueKey{Key: fmt.Sprint("k", i), While: record.WhilePeriod, Period: record.Second + int64(i)}}}, record.OK, "")
 	}
 	s = mustLoad(s.settled())
-	s.Advance(2 * second)
-	if s.uniqueKeys.held != 2*maxExpiredKeys || s.UniqueHolder(fmt.Sprint("k", 2*maxExpiredKeys)) != "" {
-		t.Errorf("%d are held, and one that lapsed by %q", s.uniqueKeys.held, s.UniqueHolder(fmt.Sprint("k", 2*maxExpiredKeys)))
+	s.Advance(2 * record.Second)
+	if s.uniqueKeys.Held != 2*record.MaxExpiredKeys || s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)) != "" {
+		t.Errorf("%d are held, and one that lapsed by %q", s.uniqueKeys.Held, s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)))
 	}
-	submitted(t, s, Submit{ID: "again", Options: &TaskOptions{Unique: &UniqueKey{fmt.Sprint("k", 2*maxExpiredKeys), WhilePeriod, 9 * second}}}, OK, "")
+	submitted(t, s, record.Submit{ID: "again", Options: &record.TaskOptions{Unique: &record.UniqueKey{Key: fmt.Sprint("k", 2*record.MaxExpiredKeys), While: record.WhilePeriod, Period: 9 * record.Second}}}, record.OK, "")
 	for range 3 {
-		s.Advance(2 * second)
+		s.Advance(2 * record.Second)
 	}
-	if s.uniqueKeys.held != 1 || s.UniqueHolder(fmt.Sprint("k", 2*maxExpiredKeys)) != "again" {
-		t.Errorf("%d are held", s.uniqueKeys.held)
+	if s.uniqueKeys.Held != 1 || s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)) != "again" {
+		t.Errorf("%d are held", s.uniqueKeys.Held)
 	}
-	s.Advance(20 * second)
+	s.Advance(20 * record.Second)
 	for k, rec := range s.settled() {
-		if k[0] == 'V' || strings.HasPrefix(k, "U/") || k == "U" && !bytes.Equal(rec, []byte{recordVersion, 0}) {
+		if k[0] == 'V' || strings.HasPrefix(k, "U/") || k == "U" && !bytes.Equal(rec, []byte{record.RecordVersion, 0}) {
 			t.Errorf("%q is left: %q", k, rec)
 		}
 	}
@@ -562,14 +564,14 @@ func TestUniqueKeysExpire(t *testing.T) {
 // the same key is not created, and the limits count all of them.
 func TestUniqueKeysInReports(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-	page := func(id, key string) *Submit {
-		return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Queue: "pages", Unique: &UniqueKey{Key: key, While: WhileRunning}}}
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	page := func(id, key string) *record.Submit {
+		return &record.Submit{ID: id, Kind: record.Run, Options: &record.TaskOptions{Queue: "pages", Unique: &record.UniqueKey{Key: key, While: record.WhileRunning}}}
 	}
-	report := func(id string, submits ...*Submit) {
+	report := func(id string, submits ...*record.Submit) {
 		t.Helper()
 		x := s.Task(id)
-		if r := s.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Success, Submits: submits, Duration: second}); r.Code != OK {
+		if r := s.Step(&record.Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: record.Success, Submits: submits, Duration: record.Second}); r.Code != record.OK {
 			t.Fatalf("%s: %+v", id, r)
 		}
 		if err := checkNeeds(s); err != nil {
@@ -583,12 +585,12 @@ func TestUniqueKeysInReports(t *testing.T) {
 			t.Errorf("%s is there: %v", id, !there)
 		}
 	}
-	if h := s.UniqueHolder("/a"); h != "a" || s.uniqueKeys.held != 2 {
-		t.Errorf("/a is with %q, %d are held", h, s.uniqueKeys.held)
+	if h := s.UniqueHolder("/a"); h != "a" || s.uniqueKeys.Held != 2 {
+		t.Errorf("/a is with %q, %d are held", h, s.uniqueKeys.Held)
 	}
-	s.uniqueKeys.held = MaxUniques - 1
+	s.uniqueKeys.Held = record.MaxUniques - 1
 	report("a", page("c", "/c"), page("d", "/d"))
-	if x := s.Task("a"); x.State != Failed || !strings.Contains(fmt.Sprint(x.Causes), "unique keys") || s.Task("c") != nil {
+	if x := s.Task("a"); x.State != record.Failed || !strings.Contains(fmt.Sprint(x.Causes), "unique keys") || s.Task("c") != nil {
 		t.Errorf("%s %q", x.State, x.Causes)
 	}
 }

@@ -5,26 +5,28 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
 )
 
 // newTurnState returns a state at the newest level with a worker for tasks without needs.
 func newTurnState(t *testing.T, slots uint32) *State {
 	t.Helper()
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Level: NewestLevel})
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: slots})
+	s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: slots})
 	return s
 }
 
-func keyed(id, key string) *Submit {
-	return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Queue: "q", Key: key}}
+func keyed(id, key string) *record.Submit {
+	return &record.Submit{ID: id, Kind: record.Run, Options: &record.TaskOptions{Queue: "q", Key: key}}
 }
 
 // succeed completes a task that took so long that no task is assigned in advance.
 func (s *State) succeed(t *testing.T, id string) {
 	t.Helper()
 	x := s.Task(id)
-	if r := s.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success, Duration: 3600 * second}); r.Code != OK {
+	if r := s.Step(&record.Complete{Task: id, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: record.Success, Duration: 3600 * record.Second}); r.Code != record.OK {
 		t.Fatalf("complete %s: %+v", id, r)
 	}
 }
@@ -44,7 +46,7 @@ func makeSlow(t *testing.T, s *State) {
 	t.Helper()
 	for i := range 100 {
 		id := fmt.Sprint("slow", i)
-		s.Step(&Submit{ID: id, Kind: Run})
+		s.Step(&record.Submit{ID: id, Kind: record.Run})
 		s.succeed(t, id)
 	}
 }
@@ -57,7 +59,7 @@ func TestKeysTakeTurns(t *testing.T) {
 	for i := range 1000 {
 		s.Step(keyed(fmt.Sprint("a", i), "a"))
 	}
-	s.Step(&Submit{ID: "plain", Kind: Run})
+	s.Step(&record.Submit{ID: "plain", Kind: record.Run})
 	for _, id := range []string{"b0", "b1", "b2", "c0"} {
 		s.Step(keyed(id, id[:1]))
 	}
@@ -86,11 +88,11 @@ func TestFewestRunningFirst(t *testing.T) {
 	for i := range 100 {
 		s.Step(keyed(fmt.Sprint("a", i), "a"))
 	}
-	s.Step(&WorkerUp{Worker: "gpu", Incarnation: 1, Slots: 1, Has: []string{"label:gpu=1"}})
+	s.Step(&record.WorkerUp{Worker: "gpu", Incarnation: 1, Slots: 1, Has: []string{"label:gpu=1"}})
 	for range 2 { // until the average duration of its attempts is long
 		for len(s.Assigned("gpu")) > 0 {
 			s.succeed(t, s.Assigned("gpu")[0].ID)
-			if s.Worker("gpu").Average > lookahead && len(s.Assigned("gpu")) == 1 {
+			if s.Worker("gpu").Average > record.Lookahead && len(s.Assigned("gpu")) == 1 {
 				break
 			}
 		}
@@ -158,11 +160,11 @@ func TestNobodyWaitsForABacklog(t *testing.T) {
 
 // BenchmarkKeys measures a task while 100,000 others wait, with different numbers of keys.
 func BenchmarkKeys(b *testing.B) {
-	for _, keys := range []int{0, 1, MaxKeys / 2} {
+	for _, keys := range []int{0, 1, record.MaxKeys / 2} {
 		b.Run(fmt.Sprint(keys), func(b *testing.B) {
 			s := mustLoad(plainRecords{})
-			s.Step(&RaiseLevel{Level: NewestLevel})
-			s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 64})
+			s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+			s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 64})
 			submit := func(i int) {
 				c := keyed(fmt.Sprint("t", i), "")
 				if keys > 0 {
@@ -177,8 +179,8 @@ func BenchmarkKeys(b *testing.B) {
 			s.Effects()
 			b.ResetTimer()
 			for i := range b.N {
-				x := s.workers.list[0].tasks[0]
-				s.Step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Success, Duration: 1e6})
+				x := s.workers.List[0].Tasks[0]
+				s.Step(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: record.Success, Duration: 1e6})
 				submit(waiting + i)
 				s.Effects()
 			}

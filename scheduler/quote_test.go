@@ -1,11 +1,15 @@
 package scheduler
 
-import "testing"
+import (
+	"testing"
+
+	"farm/scheduler/record"
+)
 
 // The state stores refusals as causes and problems. Go 1.27 prints the character, and Go 1.26
 // escapes it.
 func TestRefusalDoesNotDependOnGoVersion(t *testing.T) {
-	if got, want := refuse(Invalid, "%q", "é\U0001FA89").Detail, `"é\U0001fa89"`; got != want {
+	if got, want := record.Refuse(record.Invalid, "%q", "é\U0001FA89").Detail, `"é\U0001fa89"`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -9,11 +9,16 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/internal/chunk"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/record"
 )
 
-func refounding(now int64) *Refounding {
-	return &Refounding{Cluster: "new", Taken: second, Now: now, Member: Member{Node: "first", Key: testKey("first")},
-		Skip: func(_ *Schedule, after int64) (int64, uint64, error) { return (after/second + 1) * second, 1, nil }}
+func refounding(now int64) *record.Refounding {
+	return &record.Refounding{Cluster: "new", Taken: record.Second, Now: now, Member: record.Member{Node: "first", Key: testKey("first")},
+		Skip: func(_ *record.Schedule, after int64) (int64, uint64, error) {
+			return (after/record.Second + 1) * record.Second, 1, nil
+		}}
 }
 
 func neverStop() error { return nil }
@@ -22,7 +27,7 @@ func neverStop() error { return nil }
 func TestRefoundAnyState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})
-		s.Step(&FoundCluster{"old"})
+		s.Step(&record.FoundCluster{Cluster: "old"})
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.nodes = true
 		if rapid.Bool().Draw(t, "transactions") {
@@ -34,7 +39,7 @@ func TestRefoundAnyState(t *testing.T) {
 		}
 		before := s
 		s = mustLoad(s.settled())
-		c := refounding(s.Today() + rapid.Int64Range(-5, 100).Draw(t, "gap")*second)
+		c := refounding(s.Today() + rapid.Int64Range(-5, 100).Draw(t, "gap")*record.Second)
 		c.FailRunning = rapid.Bool().Draw(t, "fail")
 		if err := errors.Join(s.CheckRecords(neverStop), s.Refound(c)); err != nil {
 			t.Fatal(err)
@@ -44,12 +49,12 @@ func TestRefoundAnyState(t *testing.T) {
 			checkLines(s), checkBlocked(s)); err != nil {
 			t.Fatal(err)
 		}
-		if s.Cluster() != "new" || s.RestoredFrom() != c.Taken || s.Level < FloorLevel || s.Epoch < epochGap || len(s.Workers()) > 0 || s.Full() != "" || s.StartOf("n1", "i") != (Start{}) {
-			t.Fatalf("the new farm has traits of the original: %+v", s.counters)
+		if s.Cluster() != "new" || s.RestoredFrom() != c.Taken || s.Level < record.FloorLevel || s.Epoch < record.EpochGap || len(s.Workers()) > 0 || s.Full() != "" || s.StartOf("n1", "i") != (record.Start{}) {
+			t.Fatalf("the new farm has traits of the original: %+v", s.Counters)
 		}
-		for _, old := range before.live.where(func(x *TaskRecord) bool { return x.State == Running && !x.Cancelling && !s.isOverdue(x) }) {
+		for _, old := range before.live.Where(func(x *record.Task) bool { return x.State == record.Running && !x.Cancelling && !s.isOverdue(x) }) {
 			x := s.Task(old.ID)
-			if kind, _ := x.Verdict(); c.FailRunning != (kind == "interrupted") || c.FailRunning == (x.State == Queued) || x.Losses != old.Losses || x.Failures != old.Failures {
+			if kind, _ := x.Verdict(); c.FailRunning != (kind == "interrupted") || c.FailRunning == (x.State == record.Queued) || x.Losses != old.Losses || x.Failures != old.Failures {
 				t.Fatalf("a running task became %+v", x)
 			}
 		}
@@ -63,52 +68,52 @@ func TestRefoundAnyState(t *testing.T) {
 
 func TestRestoredWorkKeepsItsRights(t *testing.T) {
 	s := newSecuredState(t)
-	alice := s.create(Grant{Name: "alice", Role: RoleRun, Namespaces: []string{"a*"}, Queues: allNames}, 0)
-	for name, token := range map[string]string{"a1": alice, "a2": NodePrefix + "n1"} {
-		s.want(OK, token, &PutSchedule{Name: name, CatchUp: CatchUpAll, Next: 2 * second, Task: &Submit{Kind: Run, Namespace: name}})
+	alice := s.create(record.Grant{Name: "alice", Role: record.RoleRun, Namespaces: []string{"a*"}, Queues: allNames}, 0)
+	for name, token := range map[string]string{"a1": alice, "a2": record.NodePrefix + "n1"} {
+		s.want(record.OK, token, &record.PutSchedule{Name: name, CatchUp: record.CatchUpAll, Next: 2 * record.Second, Task: &record.Submit{Kind: record.Run, Namespace: name}})
 	}
 	for _, secret := range []string{"second", "third"} { // a restored farm can be restored again
-		c := refounding(100 * second)
-		c.Authority, c.Admin = &Authority{[]byte(secret), []byte(secret)}, testKey(secret)
+		c := refounding(100 * record.Second)
+		c.Authority, c.Admin = &record.Authority{Certificate: []byte(secret), PrivateKey: []byte(secret)}, testKey(secret)
 		if err := s.state.Refound(c); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"a1", "a2"} {
-			s.want(OK, TokenID(FirstToken, c.Admin), &ChangeSchedule{Name: name, Change: RunNow, ID: secret})
+			s.want(record.OK, record.TokenID(record.FirstToken, c.Admin), &record.ChangeSchedule{Name: name, Change: record.RunNow, ID: secret})
 		}
 	}
-	s.want(Denied, alice, &Submit{ID: "x", Kind: Run, Namespace: "b"})
-	for _, name := range []string{"alice", "n1", FirstToken, "second"} {
-		if s.state.TokenWithKey(testKey(name)) != nil || s.state.access.trust.Member(testKey(name)) != nil {
+	s.want(record.Denied, alice, &record.Submit{ID: "x", Kind: record.Run, Namespace: "b"})
+	for _, name := range []string{"alice", "n1", record.FirstToken, "second"} {
+		if s.state.TokenWithKey(testKey(name)) != nil || s.state.access.Trust.Member(testKey(name)) != nil {
 			t.Errorf("the key of %s is still valid", name)
 		}
 	}
-	if s.state.access.trust.Stage != StageSecured || len(s.state.access.trust.Chain) != 1 || string(s.state.access.trust.PrivateKey) != "third" {
-		t.Errorf("the trust is %+v", s.state.access.trust)
+	if s.state.access.Trust.Stage != record.StageSecured || len(s.state.access.Trust.Chain) != 1 || string(s.state.access.Trust.PrivateKey) != "third" {
+		t.Errorf("the trust is %+v", s.state.access.Trust)
 	}
 }
 
 func TestRefoundAtLimitOfTokens(t *testing.T) {
 	s := newSecuredState(t)
-	for i := len(s.state.Tokens()); i < MaxTokens; i++ {
+	for i := len(s.state.Tokens()); i < record.MaxTokens; i++ {
 		name := fmt.Sprint("user", i)
-		s.state.access.tokens.put(&Token{ID: name, Grant: adminGrant(name, testKey(name))})
+		s.state.access.Tokens.Put(&record.Token{ID: name, Grant: access.AdminGrant(name, testKey(name))})
 	}
-	c := refounding(100 * second)
-	c.Authority, c.Admin = &Authority{[]byte("new"), []byte("new")}, testKey("new")
+	c := refounding(100 * record.Second)
+	c.Authority, c.Admin = &record.Authority{Certificate: []byte("new"), PrivateKey: []byte("new")}, testKey("new")
 	if err := s.state.Refound(c); err != nil {
 		t.Fatal(err)
 	}
-	s.want(OK, TokenID(FirstToken, c.Admin), &Submit{ID: "x", Kind: Run})
+	s.want(record.OK, record.TokenID(record.FirstToken, c.Admin), &record.Submit{ID: "x", Kind: record.Run})
 }
 
 func TestCheckRecordsFindsDamage(t *testing.T) {
 	p := partPool[0]
 	for key, record := range map[string][]byte{
-		chunkKey(p.Hash): []byte("other bytes"),
-		"i/a/v":          (&Item{Manifest: &chunk.Manifest{Size: 1, Chunks: []chunk.Hash{p.Hash}}}).record(1),
-		"t/x":            {recordVersion},
-		"h/x":            {recordVersion},
+		blobs.ChunkKey(p.Hash): []byte("other bytes"),
+		"i/a/v":                (&record.Item{Manifest: &chunk.Manifest{Size: 1, Chunks: []chunk.Hash{p.Hash}}}).Record(1),
+		"t/x":                  {record.RecordVersion},
+		"h/x":                  {record.RecordVersion},
 	} {
 		if err := mustLoad(plainRecords{key: record}).CheckRecords(neverStop); err == nil || !strings.Contains(err.Error(), key[:2]) {
 			t.Errorf("record %q: %v", key, err)

@@ -3,21 +3,23 @@ package scheduler
 import (
 	"slices"
 	"testing"
+
+	"farm/scheduler/record"
 )
 
 // A state that is loaded again must start the same task when several become due together.
 func TestTurnsAfterLoad(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Level: NewestLevel})
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-	s.Step(&Submit{ID: "runs", Kind: Run, Options: &TaskOptions{Key: "a"}})
-	s.Step(&Submit{ID: "stuck", Kind: Run, Options: &TaskOptions{Key: "a", Needs: []string{"label:gpu=1"}}})
-	s.Step(&Submit{ID: "plain", Kind: Run, Delay: second})
-	s.Step(&Submit{ID: "keyed", Kind: Run, Delay: second, Options: &TaskOptions{Key: "b"}})
+	s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	s.Step(&record.Submit{ID: "runs", Kind: record.Run, Options: &record.TaskOptions{Key: "a"}})
+	s.Step(&record.Submit{ID: "stuck", Kind: record.Run, Options: &record.TaskOptions{Key: "a", Needs: []string{"label:gpu=1"}}})
+	s.Step(&record.Submit{ID: "plain", Kind: record.Run, Delay: record.Second})
+	s.Step(&record.Submit{ID: "keyed", Kind: record.Run, Delay: record.Second, Options: &record.TaskOptions{Key: "b"}})
 	s.Effects()
 	other := mustLoad(s.settled())
-	s.Advance(second)
-	other.Advance(second)
+	s.Advance(record.Second)
+	other.Advance(record.Second)
 	if a, b := s.take(), other.take(); !slices.Equal(a, b) {
 		t.Errorf("effects %q, after loading %q", a, b)
 	}
@@ -26,18 +28,18 @@ func TestTurnsAfterLoad(t *testing.T) {
 // A worker whose suspect is revoked gets tasks again, also if its namespace keeps running.
 func TestCapacityAfterSuspect(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Level: NewestLevel})
-	s.Step(&Submit{ID: "old", Namespace: "n", Kind: Run})
-	s.Step(&Submit{ID: "suspect", Namespace: "n", Kind: Run})
-	s.tasks.byID["suspect"].Losses = SuspectLosses
-	s.tasks.byID["suspect"].options().Deadline = second
-	s.deadlines.add(s.tasks.byID["suspect"])
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
-	s.Step(&Submit{ID: "next", Kind: Run})
+	s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+	s.Step(&record.Submit{ID: "old", Namespace: "n", Kind: record.Run})
+	s.Step(&record.Submit{ID: "suspect", Namespace: "n", Kind: record.Run})
+	s.tasks.ByID["suspect"].Losses = record.SuspectLosses
+	s.tasks.ByID["suspect"].EnsureOptions().Deadline = record.Second
+	s.deadlines.Add(s.tasks.ByID["suspect"])
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
+	s.Step(&record.Submit{ID: "next", Kind: record.Run})
 	s.Effects()
 	other := mustLoad(s.settled())
-	s.Advance(second)
-	other.Advance(second)
+	s.Advance(record.Second)
+	other.Advance(record.Second)
 	if a, b := s.take(), other.take(); !slices.Equal(a, b) {
 		t.Errorf("effects %q, after loading %q", a, b)
 	}

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"farm/internal/base/wire"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 var recordedTests = flag.String("record", "", "pattern of the tests whose commands TestRecordLogs records")
@@ -54,14 +54,14 @@ func TestRecordLogs(t *testing.T) {
 		logs := captureTest(t, capturing, test)
 		kept = append(kept, sampleOfOpenLevel(test, logs)...)
 		for _, l := range logs {
-			if l := l.heldAt(scheduler.NewestLevel - 1); l.record() {
+			if l := l.heldAt(record.NewestLevel - 1); l.record() {
 				held = append(held, l)
 			}
 		}
 	}
 	slices.SortStableFunc(held, func(a, b *recordedLog) int { return cmp.Compare(a.size(), b.size()) })
 	kept = append(kept, noticingNewRules(t, held)...)
-	writeLogs(t, fmt.Sprintf("testdata/logs/level%02d.gob.gz", scheduler.NewestLevel), kept)
+	writeLogs(t, fmt.Sprintf("testdata/logs/level%02d.gob.gz", record.NewestLevel), kept)
 	t.Logf("recorded %d logs", len(kept))
 }
 
@@ -72,7 +72,7 @@ func sampleOfOpenLevel(test string, logs []*recordedLog) (sample []*recordedLog)
 		room = maxBytesOfGeneratedTest
 	}
 	for _, l := range logs {
-		if l.size() <= room && l.record() && slices.Contains(l.Outcome.Levels, scheduler.NewestLevel) {
+		if l.size() <= room && l.record() && slices.Contains(l.Outcome.Levels, record.NewestLevel) {
 			sample, room = append(sample, l), room-l.size()
 		}
 	}
@@ -86,7 +86,7 @@ func noticingNewRules(t *testing.T, logs []*recordedLog) []*recordedLog {
 	early := buildWithEarlyRules(t)
 	isChosen := map[string]bool{}
 	for rule, level := range early.levels {
-		if level != scheduler.NewestLevel {
+		if level != record.NewestLevel {
 			continue
 		}
 		name := early.firstNoticing(t, rule, file)
@@ -170,8 +170,8 @@ func (l *recordedLog) heldAt(level uint64) *recordedLog {
 		entry.Commands = slices.Clone(entry.Commands)
 		for i, encoded := range entry.Commands {
 			c, _ := decodeLogged(encoded) // record reports a damaged command
-			if raise, ok := c.(*scheduler.RaiseLevel); ok && raise.Level > level {
-				entry.Commands[i] = (&scheduler.RaiseLevel{Level: level}).AppendTo(nil)
+			if raise, ok := c.(*record.RaiseLevel); ok && raise.Level > level {
+				entry.Commands[i] = (&record.RaiseLevel{Level: level}).AppendTo(nil)
 			}
 		}
 		held.Entries = append(held.Entries, entry)

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Each rule of a closed level, if it begins one level too early, must fail TestRecordedLogs.
@@ -23,7 +23,7 @@ func TestRecordedLogsNoticeEachRule(t *testing.T) {
 		t.Fatalf("the logs fail although no rule is changed: %v\n%s", err, out)
 	}
 	for rule, level := range early.levels {
-		if level > scheduler.FloorLevel {
+		if level > record.FloorLevel {
 			continue
 		}
 		t.Run(rule, func(t *testing.T) {
@@ -46,7 +46,10 @@ var (
 	failedLogName   = regexp.MustCompile(`log "(.+)" at the levels`)
 )
 
-// earlyRuleFunction becomes part of level.go.
+// rulesFile lists the rules of all feature levels.
+const rulesFile = "since/since.go"
+
+// earlyRuleFunction becomes part of package since.
 const earlyRuleFunction = `
 func levelOfRule(rule string, level uint64) uint64 {
 	if rule == os.Getenv("FARM_EARLY_RULE") {
@@ -56,23 +59,20 @@ func levelOfRule(rule string, level uint64) uint64 {
 }
 `
 
-// buildWithEarlyRules turns the rules of level.go into variables, so that one build serves for all.
+// buildWithEarlyRules turns the rules of package since into variables, so that one build serves for all.
 func buildWithEarlyRules(t *testing.T) earlyRules {
 	t.Helper()
 	early := earlyRules{levels: map[string]uint64{}}
 	var variables strings.Builder
-	source := ruleInLevelFile.ReplaceAllStringFunc(readSource(t, "level.go"), func(line string) string {
+	source := ruleInLevelFile.ReplaceAllStringFunc(readSource(t, rulesFile), func(line string) string {
 		match := ruleInLevelFile.FindStringSubmatch(line)
 		rule := match[1]
-		if rule == "FirstLevel" || rule == "FloorLevel" || rule == "NewestLevel" {
-			return line
-		}
 		early.levels[rule], _ = strconv.ParseUint(match[2], 10, 64) // the pattern has only digits
 		fmt.Fprintf(&variables, "var %s = levelOfRule(%[1]q, %s)\n", rule, match[2])
 		return ""
 	})
-	source = strings.Replace(source, "\nimport", "\nimport \"os\"\nimport", 1)
-	changes := map[string]string{"level.go": source + variables.String() + earlyRuleFunction}
+	source = strings.Replace(source, "\npackage since\n", "\npackage since\nimport \"os\"\n", 1)
+	changes := map[string]string{rulesFile: source + variables.String() + earlyRuleFunction}
 	tests, _ := filepath.Glob("*_test.go") // the pattern is valid
 	for _, file := range tests {
 		if file != "replay_test.go" { // the others need the rules as constants
@@ -109,7 +109,7 @@ func buildChangedTests(t *testing.T, contents map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	write := func(name string, content []byte) string {
-		path := filepath.Join(dir, name)
+		path := filepath.Join(dir, filepath.Base(name))
 		if err := os.WriteFile(path, content, 0o600); err != nil {
 			t.Fatal(err)
 		}

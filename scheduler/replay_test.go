@@ -16,6 +16,7 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A Raft log holds commands, and no decisions. A node that replays the log of an earlier release
@@ -85,7 +86,7 @@ func TestRecordedLogs(t *testing.T) {
 			}
 		}
 	}
-	for level := uint64(scheduler.FirstLevel); level <= scheduler.FloorLevel && *logLevel == 0; level++ {
+	for level := uint64(record.FirstLevel); level <= record.FloorLevel && *logLevel == 0; level++ {
 		if !slices.Contains(levels, level) {
 			t.Errorf("the closed level %d has no logs: see TestRecordLogs", level)
 		}
@@ -108,7 +109,7 @@ func (l *recordedLog) verify() error {
 		fmt.Fprintf(&suspects, "\nentry %d, %d ns later", i, l.Entries[i].Elapsed)
 		for _, encoded := range l.Entries[i].Commands {
 			c, _ := decodeLogged(encoded) // the replay has decoded it
-			fmt.Fprintf(&suspects, "\n\t%T %.300s", c, fmt.Sprintf("%+v", scheduler.WithoutToken(c)))
+			fmt.Fprintf(&suspects, "\n\t%T %.300s", c, fmt.Sprintf("%+v", record.WithoutToken(c)))
 		}
 	}
 	return fmt.Errorf("the answers, effects or records differ from those of the release, first in one of these entries:%s", &suspects)
@@ -163,16 +164,16 @@ func (l *recordedLog) replay() (out logOutcome, err error) {
 	return out, nil
 }
 
-func decodeLogged(encoded []byte) (scheduler.Command, error) {
+func decodeLogged(encoded []byte) (record.Command, error) {
 	r := wire.NewReader(encoded)
-	c, err := scheduler.DecodeCommand(r)
+	c, err := record.DecodeCommand(r)
 	if err != nil {
 		return nil, err
 	}
 	return c, r.Done()
 }
 
-func appendLoggedEffects(b []byte, effects []scheduler.Effect) []byte {
+func appendLoggedEffects(b []byte, effects []record.Effect) []byte {
 	for _, e := range effects {
 		b = append(b, byte(e.Kind))
 		if e.Task != nil {
@@ -186,7 +187,7 @@ func appendLoggedEffects(b []byte, effects []scheduler.Effect) []byte {
 	return b
 }
 
-// summedRecords implements scheduler.Records, and keeps a hash of all records.
+// summedRecords implements record.Records, and keeps a hash of all records.
 type summedRecords struct {
 	values map[string][]byte
 	keys   []string          // sorted

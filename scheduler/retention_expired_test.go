@@ -3,34 +3,38 @@ package scheduler
 import (
 	"fmt"
 	"testing"
+
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestExpiredFailures(t *testing.T) {
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{recordedExpiries - 1})
-	s.finishTask(Submit{ID: "earlier", Options: keepFor(second)}, Permanent)
-	s.wait(second)
-	s.do(&RaiseLevel{recordedExpiries})
-	s.finishTask(Submit{ID: "a", Options: keepFor(second)}, Permanent)
-	s.finishTask(Submit{ID: "b", Options: keepFor(second)}, Permanent)
-	s.finishTask(Submit{ID: "good", Options: keepFor(second)}, Success)
-	s.finishTask(Submit{ID: "long", Options: keepFor(Retention)}, Permanent)
-	s.finishTask(Submit{ID: "seen", Options: keepFor(second)}, Permanent)
-	s.do(&RemoveTask{"seen"})
-	s.wait(second)
+	s.do(&record.RaiseLevel{Level: since.RecordedExpiries - 1})
+	s.finishTask(record.Submit{ID: "earlier", Options: keepFor(record.Second)}, record.Permanent)
+	s.wait(record.Second)
+	s.do(&record.RaiseLevel{Level: since.RecordedExpiries})
+	s.finishTask(record.Submit{ID: "a", Options: keepFor(record.Second)}, record.Permanent)
+	s.finishTask(record.Submit{ID: "b", Options: keepFor(record.Second)}, record.Permanent)
+	s.finishTask(record.Submit{ID: "good", Options: keepFor(record.Second)}, record.Success)
+	s.finishTask(record.Submit{ID: "long", Options: keepFor(record.Retention)}, record.Permanent)
+	s.finishTask(record.Submit{ID: "seen", Options: keepFor(record.Second)}, record.Permanent)
+	s.do(&record.RemoveTask{ID: "seen"})
+	s.wait(record.Second)
 	s.reload()
 	if got := s.state.ExpiredFailures(0); len(got) != 1 || got[0].Count != 2 || got[0].Task != "b" {
 		t.Errorf("got %+v, want a and b", got)
 	}
-	s.wait(Retention)
+	s.wait(record.Retention)
 	if got := s.state.ExpiredFailures(0); len(got) > 0 {
 		t.Errorf("after a week: %+v", got)
 	}
-	for i := range 2 * maxExpiredScopes {
+	for i := range 2 * retention.MaxExpiredScopes {
 		name := fmt.Sprint("q", i)
-		s.finishTask(Submit{ID: name, Options: &TaskOptions{Queue: name, Timing: Timing{Keep: second}}}, Permanent)
+		s.finishTask(record.Submit{ID: name, Options: &record.TaskOptions{Queue: name, Timing: record.Timing{Keep: record.Second}}}, record.Permanent)
 	}
-	if got := len(s.state.ExpiredFailures(0)); got != maxExpiredScopes {
+	if got := len(s.state.ExpiredFailures(0)); got != retention.MaxExpiredScopes {
 		t.Errorf("the list has %d entries", got)
 	}
 }

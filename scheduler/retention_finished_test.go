@@ -6,13 +6,15 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
 )
 
 // finishedIDs reads the list of finished tasks in pages of look tasks.
 func finishedIDs(t *testing.T, s *State, look int) (ids []string) {
 	t.Helper()
 	for from := ""; ; {
-		next, err := s.FinishedFrom(from, look, func(x *TaskRecord) bool { ids = append(ids, x.ID); return true })
+		next, err := s.FinishedFrom(from, look, func(x *record.Task) bool { ids = append(ids, x.ID); return true })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +34,7 @@ func TestFinishedList(t *testing.T) {
 			g := newTraffic(seed, s)
 			for i := range 4000 {
 				c, now := g.command(), g.advance()
-				var results []Result
+				var results []record.Result
 				for _, x := range []*State{s, loaded} {
 					x.Advance(now)
 					results = append(results, x.Step(c))
@@ -55,8 +57,8 @@ func TestFinishedList(t *testing.T) {
 					t.Fatalf("after %d commands: %v", i, err)
 				}
 			}
-			if HasUsualSeed() && s.retention.finished.first <= pageEntries {
-				t.Errorf("no page was removed: the list is from %d to %d", s.retention.finished.first, s.retention.finished.next)
+			if HasUsualSeed() && s.retention.Finished.First <= retention.PageEntries {
+				t.Errorf("no page was removed: the list is from %d to %d", s.retention.Finished.First, s.retention.Finished.Next)
 			}
 		})
 	}

@@ -18,6 +18,7 @@ import (
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 var realDays = flag.Int("real-days", 0, "let TestMonth run this number of days at the real limits, and report memory and disk")
@@ -97,14 +98,14 @@ func newMonth(t *testing.T, seed uint64, scale int64, replicas int) *month {
 		}
 	})
 	key := sha256.Sum256([]byte("admin"))
-	m.admin = scheduler.TokenID(scheduler.FirstToken, key)
-	m.do(&scheduler.FoundCluster{Cluster: "c"}, &scheduler.RaiseLevel{Level: 4},
-		&scheduler.Secure{Stage: scheduler.StageSecured, Members: []scheduler.Member{{Node: "n1", Key: sha256.Sum256([]byte("n1"))}},
-			Authority: scheduler.Authority{Certificate: []byte("c"), PrivateKey: []byte("k")}, Admin: key},
-		&scheduler.WorkerUp{Worker: "n1", Incarnation: 1, Slots: scheduler.MaxSlots})
+	m.admin = record.TokenID(record.FirstToken, key)
+	m.do(&record.FoundCluster{Cluster: "c"}, &record.RaiseLevel{Level: 4},
+		&record.Secure{Stage: record.StageSecured, Members: []record.Member{{Node: "n1", Key: sha256.Sum256([]byte("n1"))}},
+			Authority: record.Authority{Certificate: []byte("c"), PrivateKey: []byte("k")}, Admin: key},
+		&record.WorkerUp{Worker: "n1", Incarnation: 1, Slots: record.MaxSlots})
 	m.token = m.createToken("first")
 	report := work{queue: "reports", keep: 2 * day}
-	m.do(scheduler.WithToken(m.token, &scheduler.PutSchedule{Name: "report", CatchUp: scheduler.CatchUpNone, Next: m.now + hour, Task: report.submit()}))
+	m.do(record.WithToken(m.token, &record.PutSchedule{Name: "report", CatchUp: record.CatchUpNone, Next: m.now + hour, Task: report.submit()}))
 	return m
 }
 
@@ -130,7 +131,7 @@ func (m *month) open(i int) *fsm.Machine {
 func (m *month) view(fn func(*scheduler.State)) { m.replicas[0].View(fn) }
 
 // apply applies one log entry on all replicas.
-func (m *month) apply(at int64, commands ...scheduler.Command) (results []scheduler.Result) {
+func (m *month) apply(at int64, commands ...record.Command) (results []record.Result) {
 	m.index++
 	entry := &raft.Log{Index: m.index, Term: 1, Type: raft.LogCommand, Data: fsm.EncodeEntry(at, commands)}
 	for _, r := range m.replicas {
@@ -140,13 +141,13 @@ func (m *month) apply(at int64, commands ...scheduler.Command) (results []schedu
 }
 
 // do applies commands that must succeed.
-func (m *month) do(commands ...scheduler.Command) {
+func (m *month) do(commands ...record.Command) {
 	m.Helper()
 	if len(commands) == 0 {
 		return
 	}
 	for i, r := range m.apply(m.now, commands...) {
-		if r.Code != scheduler.OK {
+		if r.Code != record.OK {
 			m.fail("%+v: %v %s", commands[i], r.Code, r.Detail)
 		}
 	}
@@ -161,21 +162,21 @@ func (m *month) wait(d int64) (clock int64) {
 		if due == 0 || due > m.now {
 			return clock
 		}
-		m.apply(due, &scheduler.Tick{})
+		m.apply(due, &record.Tick{})
 	}
 }
 
 func (m *month) createToken(name string) string {
-	g := scheduler.Grant{Name: name, Role: scheduler.RoleRun, Namespaces: []string{"*"}, Queues: []string{"*"}, Key: sha256.Sum256([]byte(name))}
+	g := record.Grant{Name: name, Role: record.RoleRun, Namespaces: []string{"*"}, Queues: []string{"*"}, Key: sha256.Sum256([]byte(name))}
 	g.Handlers = []string{"shop-*"} // a token with patterns needs the hand-over to retry older tasks and to continue their job
-	m.do(scheduler.WithToken(m.admin, &scheduler.CreateToken{Grant: g}))
-	return scheduler.TokenID(name, g.Key)
+	m.do(record.WithToken(m.admin, &record.CreateToken{Grant: g}))
+	return record.TokenID(name, g.Key)
 }
 
 func (m *month) run(days int64) {
 	for m.now < monthBegins+days*day {
 		m.wait(m.scale * second)
-		m.do(&scheduler.Tick{})
+		m.do(&record.Tick{})
 		m.expire(m.now)
 		since := m.now - monthBegins
 		m.operate(since)
@@ -193,28 +194,28 @@ func (m *month) run(days int64) {
 func (m *month) operate(since int64) {
 	switch since {
 	case 10 * hour:
-		m.do(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
+		m.do(&record.RaiseLevel{Level: record.NewestLevel})
 		m.early = false
 	case 5*day + 2*hour: // during the large job
 		old := m.token
 		m.token = m.createToken("second")
-		m.do(scheduler.WithToken(m.admin, &scheduler.HandOverToken{From: old, To: m.token}))
+		m.do(record.WithToken(m.admin, &record.HandOverToken{From: old, To: m.token}))
 	case 24*day + 12*hour:
 		m.full = true
-		m.do(&scheduler.SetFull{Reason: "no space"})
+		m.do(&record.SetFull{Reason: "no space"})
 	case 24*day + 15*hour:
 		m.purge("succeeded")
 		m.purge("keep 24h0m0s")
 	case 24*day + 18*hour:
 		m.full = false
-		m.do(&scheduler.SetFull{})
+		m.do(&record.SetFull{})
 	}
 	if since%hour == 0 && !m.full {
 		m.fireSchedule()
 	}
 	if payments := m.line("failed pay"); since%day == 8*hour && payments.size > 0 {
 		if e := payments.all[m.rnd.IntN(len(payments.all))]; e.line != nil {
-			m.do(scheduler.WithToken(m.token, &scheduler.Retry{ID: e.id}))
+			m.do(record.WithToken(m.token, &record.Retry{ID: e.id}))
 			m.remove(e)
 			m.seen["retried"]++
 			m.complete([]work{{id: e.id, queue: "pay"}})
@@ -226,7 +227,7 @@ func (m *month) operate(since int64) {
 func (m *month) purge(class string) {
 	for _, e := range m.line(class).all {
 		if e.line != nil && m.rnd.IntN(2) == 0 {
-			m.do(scheduler.WithToken(m.admin, &scheduler.PurgeTask{ID: e.id}))
+			m.do(record.WithToken(m.admin, &record.PurgeTask{ID: e.id}))
 			m.remove(e)
 			m.seen["purged"]++
 		}
@@ -234,9 +235,9 @@ func (m *month) purge(class string) {
 }
 
 func (m *month) fireSchedule() {
-	var x scheduler.Schedule
+	var x record.Schedule
 	m.view(func(s *scheduler.State) { x = *s.Schedule("report") })
-	m.do(&scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Times: []int64{m.now}, Next: m.now + hour})
+	m.do(&record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Times: []int64{m.now}, Next: m.now + hour})
 	m.view(func(s *scheduler.State) { x = *s.Schedule("report") })
 	if want := m.canKeep(); want != (x.Problem == "") {
 		m.fail("the schedule must submit its task: %v; its problem is %q", want, x.Problem)
@@ -298,9 +299,9 @@ func (m *month) runJobs(since int64) {
 		if at == 5*hour {
 			m.job.keep = 10 * day
 		}
-		m.do(scheduler.WithToken(m.token, &scheduler.OpenJob{ID: m.job.job}))
+		m.do(record.WithToken(m.token, &record.OpenJob{ID: m.job.job}))
 	case 4 * hour, 6 * hour:
-		m.do(scheduler.WithToken(m.token, &scheduler.SealJob{ID: m.job.job, Total: m.jobTasks}))
+		m.do(record.WithToken(m.token, &record.SealJob{ID: m.job.job, Total: m.jobTasks}))
 		if m.jobTasks == 0 { // all were refused
 			m.job.keep = 0
 		}
@@ -321,30 +322,30 @@ func (m *month) runJobs(since int64) {
 	m.jobTasks += uint64(m.serve(list))
 }
 
-func (w *work) submit() *scheduler.Submit {
-	options := &scheduler.TaskOptions{Queue: w.queue, Timing: scheduler.Timing{Keep: w.keep}}
-	return &scheduler.Submit{ID: w.id, Job: w.job, Kind: scheduler.Run, Body: make([]byte, 100), Options: options}
+func (w *work) submit() *record.Submit {
+	options := &record.TaskOptions{Queue: w.queue, Timing: record.Timing{Keep: w.keep}}
+	return &record.Submit{ID: w.id, Job: w.job, Kind: record.Run, Body: make([]byte, 100), Options: options}
 }
 
 // serve submits tasks, checks the answers, and completes the accepted tasks. It returns their number.
 func (m *month) serve(list []work) int {
-	var commands []scheduler.Command
+	var commands []record.Command
 	for _, w := range list {
-		commands = append(commands, scheduler.WithToken(m.token, w.submit()))
+		commands = append(commands, record.WithToken(m.token, w.submit()))
 	}
 	var accepted []work
 	canKeep := m.canKeep()
 	for i, r := range m.apply(m.now, commands...) {
-		w, want := list[i], scheduler.OK
+		w, want := list[i], record.OK
 		switch {
 		case m.tasks[w.id] != nil:
-			want = scheduler.Duplicate
+			want = record.Duplicate
 			m.seen["duplicate"]++
 		case m.full:
-			want = scheduler.Limit
+			want = record.Limit
 			m.seen["disk full"]++
 		case w.keep != 0 && !canKeep:
-			want = scheduler.Limit
+			want = record.Limit
 			m.seen["Keep refused"]++
 		case i == 0 && w.job == "":
 			m.seen["ID used again"]++
@@ -352,7 +353,7 @@ func (m *month) serve(list []work) int {
 		if r.Code != want {
 			m.fail("the submission of %+v is answered with %v %q, want %v", w, r.Code, r.Detail, want)
 		}
-		if want == scheduler.OK {
+		if want == record.OK {
 			accepted = append(accepted, w)
 		}
 	}
@@ -361,12 +362,12 @@ func (m *month) serve(list []work) int {
 }
 
 func (m *month) complete(list []work) {
-	var reports []scheduler.Command
+	var reports []record.Command
 	m.view(func(s *scheduler.State) {
 		for _, w := range list {
-			c := &scheduler.Complete{Task: w.id, Attempt: s.Task(w.id).Attempt, Worker: "n1", Incarnation: 1, Status: scheduler.Success, Outcome: make([]byte, 50)}
+			c := &record.Complete{Task: w.id, Attempt: s.Task(w.id).Attempt, Worker: "n1", Incarnation: 1, Status: record.Success, Outcome: make([]byte, 50)}
 			if w.fails {
-				c.Status, c.Cause = scheduler.Permanent, "the bank is down"
+				c.Status, c.Cause = record.Permanent, "the bank is down"
 			}
 			reports = append(reports, c)
 			m.taskEnds(&w, m.now)
@@ -403,7 +404,7 @@ func (m *month) check() {
 	})
 }
 
-func (m *month) checkRetention(r *scheduler.RealRetention) {
+func (m *month) checkRetention(r *record.RealRetention) {
 	got := map[string]int64{"succeeded": r.Tasks, "results": r.Jobs}
 	for _, q := range r.Queues {
 		got["failed "+q.Queue] = q.Failed
@@ -435,7 +436,7 @@ func (m *month) checkAll() {
 		listed, last := 0, m.now
 		for from, more := "", true; more; more = from != "" {
 			var err error
-			from, err = s.FinishedFrom(from, 500+m.limit/100, func(t *scheduler.TaskRecord) bool {
+			from, err = s.FinishedFrom(from, 500+m.limit/100, func(t *record.Task) bool {
 				if m.tasks[t.ID] == nil || t.Finished > last {
 					m.fail("the farm lists task %s, which it should not have, or not in this place", t.ID)
 				}

@@ -10,21 +10,24 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // smallScene returns a scene of the newest level in which each class has space for 4 tasks.
 func smallScene(t *testing.T) *scene {
 	s := newScene(t, 8)
-	s.do(&RaiseLevel{NewestLevel})
-	s.state.ScaleRetention(MaxFinished / 4)
+	s.do(&record.RaiseLevel{Level: record.NewestLevel})
+	s.state.ScaleRetention(record.MaxFinished / 4)
 	return s
 }
 
 // finishTask runs a task, a second after the one before.
-func (s *scene) finishTask(c Submit, st Status) {
+func (s *scene) finishTask(c record.Submit, st record.Status) {
 	s.t.Helper()
-	s.wait(second)
-	c.Kind = Run
+	s.wait(record.Second)
+	c.Kind = record.Run
 	s.do(&c)
 	s.end(c.ID, st)
 }
@@ -40,54 +43,54 @@ func (s *scene) wantTasks(want string) {
 	}
 }
 
-func keepFor(d int64) *TaskOptions { return &TaskOptions{Timing: Timing{Keep: d}} }
+func keepFor(d int64) *record.TaskOptions { return &record.TaskOptions{Timing: record.Timing{Keep: d}} }
 
 func TestRetentionLimitsBytes(t *testing.T) {
 	const size = 10_000
 	body := make([]byte, size)
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{NewestLevel})
-	s.state.retention.limits.class.bytes, s.state.retention.limits.failures.bytes, s.state.retention.limits.keep.bytes = 7*size/2, 9*size/2, 3*size/2
-	s.do(&OpenJob{ID: "j"})
+	s.do(&record.RaiseLevel{Level: record.NewestLevel})
+	s.state.retention.Limits.Class.Bytes, s.state.retention.Limits.Failures.Bytes, s.state.retention.Limits.Keep.Bytes = 7*size/2, 9*size/2, 3*size/2
+	s.do(&record.OpenJob{ID: "j"})
 	for _, id := range []string{"a1", "a2", "a3", "a4", "b1", "b2"} {
-		s.finishTask(Submit{ID: id, Body: body, Options: &TaskOptions{Queue: id[:1]}}, Permanent)
+		s.finishTask(record.Submit{ID: id, Body: body, Options: &record.TaskOptions{Queue: id[:1]}}, record.Permanent)
 	}
 	s.wantTasks("b2 b1 a4 a3") // a1 for its queue, a2 for all queues
 	for _, id := range []string{"r1", "r2", "r3", "r4"} {
-		s.finishTask(Submit{ID: id, Job: "j", Body: body}, Success)
+		s.finishTask(record.Submit{ID: id, Job: "j", Body: body}, record.Success)
 	}
 	for _, id := range []string{"s1", "s2", "s3", "s4"} {
-		s.finishTask(Submit{ID: id, Body: body}, Success)
+		s.finishTask(record.Submit{ID: id, Body: body}, record.Success)
 	}
 	for _, id := range []string{"k1", "k2"} {
-		s.finishTask(Submit{ID: id, Body: body, Options: keepFor(MaxKeep)}, Success)
+		s.finishTask(record.Submit{ID: id, Body: body, Options: keepFor(record.MaxKeep)}, record.Success)
 	}
-	s.refused(&Submit{ID: "k3", Kind: Run, Options: keepFor(second)}, Limit, "cannot promise to keep")
-	s.refused(&Submit{ID: "k2", Kind: Run, Options: keepFor(second)}, Duplicate, "")
+	s.refused(&record.Submit{ID: "k3", Kind: record.Run, Options: keepFor(record.Second)}, record.Limit, "cannot promise to keep")
+	s.refused(&record.Submit{ID: "k2", Kind: record.Run, Options: keepFor(record.Second)}, record.Duplicate, "")
 	s.wantTasks("k2 k1 s4 s3 s2 r4 r3 r2 b2 b1 a4 a3")
 }
 
 // A Keep that was accepted holds, although others have used the space meanwhile.
 func TestAcceptedKeepHolds(t *testing.T) {
 	s := smallScene(t)
-	s.submit("slow", "", Timing{Keep: 100 * second})
+	s.submit("slow", "", record.Timing{Keep: 100 * record.Second})
 	for i := range 8 {
-		s.finishTask(Submit{ID: fmt.Sprint("k", i), Options: keepFor(MaxKeep)}, Success)
+		s.finishTask(record.Submit{ID: fmt.Sprint("k", i), Options: keepFor(record.MaxKeep)}, record.Success)
 	}
-	s.end("slow", Success)
-	s.wait(100*second - 1)
+	s.end("slow", record.Success)
+	s.wait(100*record.Second - 1)
 	s.wantTasks("k7 slow k6 k5 k4 k3 k2 k1 k0")
 }
 
 func TestJobsDisplaceOnlyJobs(t *testing.T) {
 	s := smallScene(t)
-	s.finishTask(Submit{ID: "a"}, Success)
+	s.finishTask(record.Submit{ID: "a"}, record.Success)
 	for i := range 5 {
-		s.wait(second)
-		s.do(&OpenJob{ID: fmt.Sprint("j", i)})
-		s.do(&SealJob{ID: fmt.Sprint("j", i)})
+		s.wait(record.Second)
+		s.do(&record.OpenJob{ID: fmt.Sprint("j", i)})
+		s.do(&record.SealJob{ID: fmt.Sprint("j", i)})
 	}
-	if r := s.state.RealRetention(s.now); s.state.Job("j0") != nil || s.state.Job("j1") == nil || r.Jobs != 4*second || r.Tasks != Retention {
+	if r := s.state.RealRetention(s.now); s.state.Job("j0") != nil || s.state.Job("j1") == nil || r.Jobs != 4*record.Second || r.Tasks != record.Retention {
 		t.Errorf("jobs %v and %v, retention %+v", s.state.Job("j0"), s.state.Job("j1"), r)
 	}
 	s.wantTasks("a")
@@ -95,102 +98,102 @@ func TestJobsDisplaceOnlyJobs(t *testing.T) {
 
 func TestQueuesShareTheLastShelf(t *testing.T) {
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{NewestLevel})
-	s.state.retention.limits.class.count = 2
-	for i := range maxShelves + 3 {
-		s.finishTask(Submit{ID: fmt.Sprint("t", i), Options: &TaskOptions{Queue: fmt.Sprint("q", i)}}, Permanent)
+	s.do(&record.RaiseLevel{Level: record.NewestLevel})
+	s.state.retention.Limits.Class.Count = 2
+	for i := range retention.MaxShelves + 3 {
+		s.finishTask(record.Submit{ID: fmt.Sprint("t", i), Options: &record.TaskOptions{Queue: fmt.Sprint("q", i)}}, record.Permanent)
 	}
-	want := []QueueRetention{{"", 2 * second}}
-	if got := s.state.RealRetention(s.now).Queues; len(s.state.retention.shelves.byName) != maxShelves+1 || !slices.Equal(got, want) || s.state.Task("t0") == nil {
-		t.Errorf("%d shelves, short retention %v", len(s.state.retention.shelves.byName), got)
+	want := []record.QueueRetention{{Queue: "", Failed: 2 * record.Second}}
+	if got := s.state.RealRetention(s.now).Queues; len(s.state.retention.Shelves.ByName) != retention.MaxShelves+1 || !slices.Equal(got, want) || s.state.Task("t0") == nil {
+		t.Errorf("%d shelves, short retention %v", len(s.state.retention.Shelves.ByName), got)
 	}
 }
 
 // The removal of a job finds its tasks in the list and on each kind of shelf.
 func TestJobRemovalSearchesTheShelves(t *testing.T) {
 	s := smallScene(t)
-	s.do(&OpenJob{ID: "j"})
-	s.finishTask(Submit{ID: "result", Job: "j"}, Success)
-	s.finishTask(Submit{ID: "failed", Job: "j"}, Permanent)
-	s.finishTask(Submit{ID: "other"}, Permanent)
-	s.finishTask(Submit{ID: "long", Job: "j", Options: keepFor(MaxKeep)}, Success)
+	s.do(&record.OpenJob{ID: "j"})
+	s.finishTask(record.Submit{ID: "result", Job: "j"}, record.Success)
+	s.finishTask(record.Submit{ID: "failed", Job: "j"}, record.Permanent)
+	s.finishTask(record.Submit{ID: "other"}, record.Permanent)
+	s.finishTask(record.Submit{ID: "long", Job: "j", Options: keepFor(record.MaxKeep)}, record.Success)
 	for _, id := range []string{"a", "b", "c"} {
-		s.finishTask(Submit{ID: id}, Success)
+		s.finishTask(record.Submit{ID: id}, record.Success)
 	}
-	s.finishTask(Submit{ID: "listed", Job: "j"}, Success)
-	s.do(&SealJob{ID: "j", Total: 4})
+	s.finishTask(record.Submit{ID: "listed", Job: "j"}, record.Success)
+	s.do(&record.SealJob{ID: "j", Total: 4})
 	s.wantTasks("listed c b a long other failed result")
-	s.do(&RemoveJob{ID: "j"})
+	s.do(&record.RemoveJob{ID: "j"})
 	s.wantTasks("c b a other")
 }
 
 // A task that a live one depends on outlasts its shelf.
 func TestNeededTaskOutlastsItsShelf(t *testing.T) {
 	s := smallScene(t)
-	s.finishTask(Submit{ID: "a"}, Permanent)
-	s.submit("next", "", Timing{After: []string{"a"}, AfterWhen: AllFinished, At: s.now + 2*Retention})
-	s.wait(Retention + second)
+	s.finishTask(record.Submit{ID: "a"}, record.Permanent)
+	s.submit("next", "", record.Timing{After: []string{"a"}, AfterWhen: record.AllFinished, At: s.now + 2*record.Retention})
+	s.wait(record.Retention + record.Second)
 	s.wantTasks("a")
 }
 
 func TestPurge(t *testing.T) {
 	s := newScene(t, 4)
-	s.do(&RaiseLevel{RetentionByOutcome - 1})
-	s.finishTask(Submit{ID: "old"}, Success)
-	s.finishTask(Submit{ID: "old-keep", Options: keepFor(MaxKeep)}, Success)
-	s.refused(&PurgeTask{"old"}, Invalid, "feature level 5")
-	s.do(&RaiseLevel{RetentionByOutcome})
-	s.do(&OpenJob{ID: "j"})
-	s.finishTask(Submit{ID: "result", Job: "j"}, Success)
-	s.finishTask(Submit{ID: "needed"}, Success)
-	s.finishTask(Submit{ID: "failed"}, Permanent)
-	s.submit("live", "", Timing{After: []string{"needed"}, AfterWhen: AllSucceeded})
-	s.refused(&RemoveTask{"old"}, Conflict, "only failed and cancelled")
-	s.refused(&PurgeTask{"live"}, Conflict, "only finished tasks")
-	s.refused(&PurgeTask{"result"}, Conflict, "still needed")
-	s.refused(&PurgeTask{"needed"}, Conflict, "still needed")
-	s.refused(&PurgeTask{"nobody"}, NotFound, "")
-	s.do(&SetFull{"no space"})
+	s.do(&record.RaiseLevel{Level: since.RetentionByOutcome - 1})
+	s.finishTask(record.Submit{ID: "old"}, record.Success)
+	s.finishTask(record.Submit{ID: "old-keep", Options: keepFor(record.MaxKeep)}, record.Success)
+	s.refused(&record.PurgeTask{ID: "old"}, record.Invalid, "feature level 5")
+	s.do(&record.RaiseLevel{Level: since.RetentionByOutcome})
+	s.do(&record.OpenJob{ID: "j"})
+	s.finishTask(record.Submit{ID: "result", Job: "j"}, record.Success)
+	s.finishTask(record.Submit{ID: "needed"}, record.Success)
+	s.finishTask(record.Submit{ID: "failed"}, record.Permanent)
+	s.submit("live", "", record.Timing{After: []string{"needed"}, AfterWhen: record.AllSucceeded})
+	s.refused(&record.RemoveTask{ID: "old"}, record.Conflict, "only failed and cancelled")
+	s.refused(&record.PurgeTask{ID: "live"}, record.Conflict, "only finished tasks")
+	s.refused(&record.PurgeTask{ID: "result"}, record.Conflict, "still needed")
+	s.refused(&record.PurgeTask{ID: "needed"}, record.Conflict, "still needed")
+	s.refused(&record.PurgeTask{ID: "nobody"}, record.NotFound, "")
+	s.do(&record.SetFull{Reason: "no space"})
 	for _, id := range []string{"old", "old-keep", "failed"} {
-		s.do(&PurgeTask{id})
+		s.do(&record.PurgeTask{ID: id})
 	}
 	s.wantTasks("needed result")
 }
 
 func TestPurgeNeedsTheRightToTheTask(t *testing.T) {
 	s := newSecuredState(t)
-	s.want(OK, "", &RaiseLevel{NewestLevel})
-	s.want(OK, "", &WorkerUp{Worker: "n1", Incarnation: 1, Slots: 1})
-	stranger := s.create(Grant{Name: "stranger", Role: RoleRun, Namespaces: []string{"b"}, Queues: allNames}, 0)
-	reader := s.create(Grant{Name: "reader", Role: RoleRead, Namespaces: allNames, Queues: allNames}, 0)
-	s.want(OK, s.admin, &Submit{ID: "a", Kind: Run, Namespace: "a"})
+	s.want(record.OK, "", &record.RaiseLevel{Level: record.NewestLevel})
+	s.want(record.OK, "", &record.WorkerUp{Worker: "n1", Incarnation: 1, Slots: 1})
+	stranger := s.create(record.Grant{Name: "stranger", Role: record.RoleRun, Namespaces: []string{"b"}, Queues: allNames}, 0)
+	reader := s.create(record.Grant{Name: "reader", Role: record.RoleRead, Namespaces: allNames, Queues: allNames}, 0)
+	s.want(record.OK, s.admin, &record.Submit{ID: "a", Kind: record.Run, Namespace: "a"})
 	s.succeed("a")
-	s.want(Denied, stranger, &PurgeTask{"a"})
-	s.want(Denied, reader, &PurgeTask{"a"})
-	s.want(OK, s.admin, &PurgeTask{"a"})
+	s.want(record.Denied, stranger, &record.PurgeTask{ID: "a"})
+	s.want(record.Denied, reader, &record.PurgeTask{ID: "a"})
+	s.want(record.OK, s.admin, &record.PurgeTask{ID: "a"})
 }
 
 func TestRetryEndsBackoff(t *testing.T) {
-	const hour = 3600 * second
+	const hour = 3600 * record.Second
 	for _, namespace := range []string{"", "n"} {
 		s := newScene(t, 1)
-		s.do(&RaiseLevel{EndedBackoffs - 1})
-		s.submit("a", namespace, Timing{Backoff: hour, BackoffMax: hour})
-		s.submit("later", "", Timing{At: s.now + hour})
-		s.end("a", Failure)
-		s.refused(&Retry{ID: "a", Request: "1"}, Duplicate, "")
-		s.do(&RaiseLevel{EndedBackoffs})
+		s.do(&record.RaiseLevel{Level: since.EndedBackoffs - 1})
+		s.submit("a", namespace, record.Timing{Backoff: hour, BackoffMax: hour})
+		s.submit("later", "", record.Timing{At: s.now + hour})
+		s.end("a", record.Failure)
+		s.refused(&record.Retry{ID: "a", Request: "1"}, record.Duplicate, "")
+		s.do(&record.RaiseLevel{Level: since.EndedBackoffs})
 		s.reload()
-		s.do(&Retry{ID: "a", Request: "1"})
-		if x := s.wantState("a", Running); x.Attempt != 2 || x.Failures != 1 {
+		s.do(&record.Retry{ID: "a", Request: "1"})
+		if x := s.wantState("a", record.Running); x.Attempt != 2 || x.Failures != 1 {
 			t.Errorf("attempt %d after %d failures", x.Attempt, x.Failures)
 		}
-		s.refused(&Retry{ID: "a", Request: "2"}, Duplicate, "")
-		s.refused(&Retry{ID: "later"}, Duplicate, "") // a delay is no backoff
-		s.end("a", Failure)
+		s.refused(&record.Retry{ID: "a", Request: "2"}, record.Duplicate, "")
+		s.refused(&record.Retry{ID: "later"}, record.Duplicate, "") // a delay is no backoff
+		s.end("a", record.Failure)
 		s.reload()
-		s.refused(&Retry{ID: "a", Request: "1"}, Duplicate, "") // a repeated client call does not end the next backoff
-		s.wantState("a", Queued)
+		s.refused(&record.Retry{ID: "a", Request: "1"}, record.Duplicate, "") // a repeated client call does not end the next backoff
+		s.wantState("a", record.Queued)
 	}
 }
 
@@ -199,54 +202,54 @@ func TestShelvesLikeSortedList(t *testing.T) {
 	for seed := range seeds.Range(2, 10) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		s := mustLoad(plainRecords{})
-		var all []shelved
+		var all []retention.Shelved
 		for i := range 1500 {
 			addsOfTen := []int{8, 3}[i/250%2]
 			switch {
 			case len(all) == 0 || rnd.IntN(10) < addsOfTen:
-				at := []int64{0, 5, rnd.Int64N(50), rnd.Int64N(Retention)}[rnd.IntN(4)]
-				e := shelved{listed{kind: listedTask, at: at, size: 1, id: fmt.Sprint(i)}, rnd.Int64N(100), keepShelf}
-				s.retention.shelves.add(e)
+				at := []int64{0, 5, rnd.Int64N(50), rnd.Int64N(record.Retention)}[rnd.IntN(4)]
+				e := retention.Shelved{Listed: record.Listed{Kind: record.ListedTask, At: at, Size: 1, ID: fmt.Sprint(i)}, Until: rnd.Int64N(100), Shelf: retention.KeepShelf}
+				s.retention.Shelves.Add(e)
 				all = append(all, e)
-				slices.SortFunc(all, compareExpiry)
+				slices.SortFunc(all, retention.CompareExpiry)
 			default:
 				k := []int{0, rnd.IntN(len(all))}[rnd.IntN(2)]
-				s.retention.shelves.take(listedTask, all[k].id, all[k].at)
+				s.retention.Shelves.Take(record.ListedTask, all[k].ID, all[k].At)
 				all = slices.Delete(all, k, k+1)
 			}
-			if first := s.retention.shelves.first(); len(all) > 0 && *first != all[0] {
+			if first := s.retention.Shelves.First(); len(all) > 0 && *first != all[0] {
 				t.Fatalf("seed %d, step %d: the first entry is %v, want %v", seed, i, first, all[0])
 			}
 			if i%100 != 99 {
 				continue
 			}
 			s = mustLoad(s.settled())
-			checkNewestFirst(t, &s.retention.shelves, slices.Clone(all), 1+rnd.IntN(30))
+			checkNewestFirst(t, &s.retention.Shelves, slices.Clone(all), 1+rnd.IntN(30))
 		}
 	}
 }
 
-func checkNewestFirst(t *testing.T, a *shelves, want []shelved, limit int) {
+func checkNewestFirst(t *testing.T, a *retention.Shelves, want []retention.Shelved, limit int) {
 	t.Helper()
-	slices.SortFunc(want, func(a, b shelved) int { return strings.Compare(a.id, b.id) })
-	slices.SortStableFunc(want, func(a, b shelved) int { return cmp.Compare(b.at, a.at) })
-	for last := (listed{at: Retention}); len(want) > 0; {
+	slices.SortFunc(want, func(a, b retention.Shelved) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortStableFunc(want, func(a, b retention.Shelved) int { return cmp.Compare(b.At, a.At) })
+	for last := (record.Listed{At: record.Retention}); len(want) > 0; {
 		n := min(limit, len(want))
-		if got := a.tasksBehind(last.at, last.id, limit); len(got) < n || !reflect.DeepEqual(got[:n], want[:n]) {
+		if got := a.TasksBehind(last.At, last.ID, limit); len(got) < n || !reflect.DeepEqual(got[:n], want[:n]) {
 			t.Fatalf("behind %v: %v, want %v", last, got, want[:n])
 		}
-		last, want = want[n-1].listed, want[n:]
+		last, want = want[n-1].Listed, want[n:]
 	}
 }
 
 // Load or CheckRecords must notice if any record of retention is missing or cut short, or lacks its task or job.
 func TestCheckRetentionFindsDamage(t *testing.T) {
 	s := smallScene(t)
-	s.do(&OpenJob{ID: "j"})
-	s.finishTask(Submit{ID: "long", Job: "j", Options: keepFor(MaxKeep)}, Success)
-	s.finishTask(Submit{ID: "f1"}, Permanent)
-	s.finishTask(Submit{ID: "f2"}, Permanent)
-	s.do(&SealJob{ID: "j", Total: 1})
+	s.do(&record.OpenJob{ID: "j"})
+	s.finishTask(record.Submit{ID: "long", Job: "j", Options: keepFor(record.MaxKeep)}, record.Success)
+	s.finishTask(record.Submit{ID: "f1"}, record.Permanent)
+	s.finishTask(record.Submit{ID: "f2"}, record.Permanent)
+	s.do(&record.SealJob{ID: "j", Total: 1})
 	check := func(rec plainRecords) error {
 		loaded, err := Load(rec)
 		if err != nil {
@@ -267,7 +270,7 @@ func TestCheckRetentionFindsDamage(t *testing.T) {
 			t.Errorf("record %q can be cut short", key)
 		}
 		delete(rec, key)
-		optional := key == outcomesKey || strings.HasPrefix(key, jobKeepPrefix)
+		optional := key == retention.OutcomesKey || strings.HasPrefix(key, retention.JobKeepPrefix)
 		if check(rec) == nil && !optional {
 			t.Errorf("record %q can be missing", key)
 		}
@@ -276,14 +279,14 @@ func TestCheckRetentionFindsDamage(t *testing.T) {
 
 // The state asks for the log entries with which its tasks expire.
 func TestIdleFarmExpires(t *testing.T) {
-	for _, st := range []Status{Success, Permanent} {
+	for _, st := range []record.Status{record.Success, record.Permanent} {
 		s := smallScene(t)
-		s.finishTask(Submit{ID: "a"}, st)
-		late := s.state.NextDeadline() - s.now - Retention
-		if late < 0 || late > 60*second {
+		s.finishTask(record.Submit{ID: "a"}, st)
+		late := s.state.NextDeadline() - s.now - record.Retention
+		if late < 0 || late > 60*record.Second {
 			t.Fatalf("status %d: the next deadline is %d ns after the retention period", st, late)
 		}
-		s.wait(Retention + late)
+		s.wait(record.Retention + late)
 		s.wantTasks("")
 		if at := s.state.NextDeadline(); at != 0 {
 			t.Errorf("status %d: an empty farm has the deadline %d", st, at)
@@ -294,12 +297,12 @@ func TestIdleFarmExpires(t *testing.T) {
 // While the list has nothing but results, the next one displaces the oldest directly. The status must show that too.
 func TestResultsDisplaceResults(t *testing.T) {
 	s := smallScene(t)
-	s.do(&OpenJob{ID: "j"})
+	s.do(&record.OpenJob{ID: "j"})
 	for i := range 5 {
-		s.finishTask(Submit{ID: fmt.Sprint("r", i), Job: "j"}, Success)
+		s.finishTask(record.Submit{ID: fmt.Sprint("r", i), Job: "j"}, record.Success)
 	}
 	s.wantTasks("r4 r3 r2 r1")
-	if r := s.state.RealRetention(s.now); r.Jobs != 4*second || r.Tasks != Retention {
+	if r := s.state.RealRetention(s.now); r.Jobs != 4*record.Second || r.Tasks != record.Retention {
 		t.Errorf("retention %+v", r)
 	}
 }
@@ -308,10 +311,10 @@ func TestResultsDisplaceResults(t *testing.T) {
 func TestBriefKeepHasMoreRoom(t *testing.T) {
 	s := smallScene(t)
 	for i := range 8 {
-		s.finishTask(Submit{ID: fmt.Sprint("k", i), Options: keepFor(MaxKeep)}, Success)
+		s.finishTask(record.Submit{ID: fmt.Sprint("k", i), Options: keepFor(record.MaxKeep)}, record.Success)
 	}
-	s.refused(&Submit{ID: "a", Kind: Run, Options: keepFor(61 * second)}, Limit, "cannot promise")
-	s.finishTask(Submit{ID: "a", Options: keepFor(60 * second)}, Success)
-	s.finishTask(Submit{ID: "b", Options: keepFor(60 * second)}, Success)
-	s.refused(&Submit{ID: "c", Kind: Run, Options: keepFor(60 * second)}, Limit, "cannot promise")
+	s.refused(&record.Submit{ID: "a", Kind: record.Run, Options: keepFor(61 * record.Second)}, record.Limit, "cannot promise")
+	s.finishTask(record.Submit{ID: "a", Options: keepFor(60 * record.Second)}, record.Success)
+	s.finishTask(record.Submit{ID: "b", Options: keepFor(60 * record.Second)}, record.Success)
+	s.refused(&record.Submit{ID: "c", Kind: record.Run, Options: keepFor(60 * record.Second)}, record.Limit, "cannot promise")
 }

@@ -4,29 +4,33 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"farm/scheduler/record"
 )
 
 // TestParked checks the number of parked tasks of a queue after failures, retries, removals and
 // expiry.
 func TestParked(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
-	fail := func(id string, o *TaskOptions) {
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
+	fail := func(id string, o *record.TaskOptions) {
 		t.Helper()
-		submitted(t, s, Submit{ID: id, Options: o}, OK, "")
+		submitted(t, s, record.Submit{ID: id, Options: o}, record.OK, "")
 		x := s.Task(id)
-		if r := s.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Permanent, Cause: "no"}); r.Code != OK {
+		if r := s.Step(&record.Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: record.Permanent, Cause: "no"}); r.Code != record.OK {
 			t.Fatalf("%s: %+v", id, r)
 		}
 	}
-	mail := func(keep int64) *TaskOptions { return &TaskOptions{Queue: "mail", Timing: Timing{Keep: keep}} }
+	mail := func(keep int64) *record.TaskOptions {
+		return &record.TaskOptions{Queue: "mail", Timing: record.Timing{Keep: keep}}
+	}
 	fail("early", mail(0))
 	check := func(want ...int) {
 		t.Helper()
 		if err := checkParked(s); err != nil {
 			t.Error(err)
 		}
-		got := []int{s.Queue("mail").Parked, s.Queue(DefaultQueue).Parked}
+		got := []int{s.Queue("mail").Parked, s.Queue(record.DefaultQueue).Parked}
 		if !slices.Equal(got, want) {
 			t.Errorf("parked are %d, want %d", got, want)
 		}
@@ -34,20 +38,20 @@ func TestParked(t *testing.T) {
 	check(1, 0)
 	fail("a", nil)
 	fail("b", mail(0))
-	fail("c", mail(5*second))
+	fail("c", mail(5*record.Second))
 	check(3, 1)
 	if list := s.Queues(); len(list) != 2 || list[1].Name != "mail" || list[1].Parked != 3 {
 		t.Errorf("queues %+v", list)
 	}
-	s.Step(&Retry{ID: "b"})
-	s.Step(&RemoveTask{ID: "a"})
+	s.Step(&record.Retry{ID: "b"})
+	s.Step(&record.RemoveTask{ID: "a"})
 	check(2, 0)
-	s.Advance(s.Clock + 6*second)
+	s.Advance(s.Clock + 6*record.Second)
 	check(1, 0)
-	s.Advance(s.Clock + Retention)
+	s.Advance(s.Clock + record.Retention)
 	for i := range 3 {
-		submitted(t, s, Submit{ID: fmt.Sprint("x", i)}, OK, "")
-		s.Step(&Complete{Task: fmt.Sprint("x", i), Attempt: 1, Worker: "w", Incarnation: 1, Status: Success})
+		submitted(t, s, record.Submit{ID: fmt.Sprint("x", i)}, record.OK, "")
+		s.Step(&record.Complete{Task: fmt.Sprint("x", i), Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success})
 	}
 	if s.Task("early") != nil {
 		t.Fatal("it is still kept")
@@ -60,12 +64,12 @@ func TestLiveFrom(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	const n = 100
 	for i := range n {
-		submitted(t, s, Submit{ID: fmt.Sprint("t", i)}, OK, "")
+		submitted(t, s, record.Submit{ID: fmt.Sprint("t", i)}, record.OK, "")
 	}
 	for _, page := range []int{1, 7, 100, 1000} {
 		var got []string
 		for behind := uint64(0); ; {
-			last, more := s.LiveFrom(behind, page, func(x *TaskRecord) bool {
+			last, more := s.LiveFrom(behind, page, func(x *record.Task) bool {
 				if x.ID != "t50" {
 					got = append(got, x.ID)
 				}

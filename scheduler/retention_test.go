@@ -9,27 +9,30 @@ import (
 	"testing"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // retainedSize returns the bytes that the limits of retention count for a record, given
 // the size in its entry.
 func retainedSize(s *State, key string, entry uint64) uint64 {
 	rec := s.rec.Get(key)
-	if strings.HasPrefix(key, "t/") && mustTask(rec).handling != Unhandled {
+	if strings.HasPrefix(key, "t/") && record.MustTask(rec).Handling != record.Unhandled {
 		return entry // the record has changed since its end, and may have lost its files
 	}
 	size := uint64(len(rec))
-	if strings.HasPrefix(key, "t/") && mustTask(rec).options().expiredMessage {
+	if strings.HasPrefix(key, "t/") && record.MustTask(rec).EnsureOptions().ExpiredMessage {
 		// A task counts with the size that it had at its end, and this mark comes later.
-		unmarked := mustTask(rec)
-		unmarked.Options.expiredMessage = false
-		size = uint64(len(unmarked.append(nil)))
+		unmarked := record.MustTask(rec)
+		unmarked.Options.ExpiredMessage = false
+		size = uint64(len(unmarked.Append(nil)))
 	}
-	if strings.HasPrefix(key, "t/") && mustTask(rec).LargeResult != nil {
-		size += mustTask(rec).LargeResult.Size
+	if strings.HasPrefix(key, "t/") && record.MustTask(rec).LargeResult != nil {
+		size += record.MustTask(rec).LargeResult.Size
 	}
 	if strings.HasPrefix(key, "t/") {
-		size += mustTask(rec).separate.bytes() + mustTask(rec).history.bytes()
+		size += record.MustTask(rec).Separate.Bytes() + record.MustTask(rec).History.Bytes()
 	}
 	return size
 }
@@ -37,11 +40,11 @@ func retainedSize(s *State, key string, entry uint64) uint64 {
 // checkRetained checks that the list of finished tasks and jobs contains each one once.
 func checkRetained(s *State) error {
 	size, listed, stored, gone := uint64(0), 0, 0, 0
-	look := lookup{from: &s.retention.finished}
-	for n := s.retention.finished.first; n < s.retention.finished.next; n++ {
-		if l := look.at(n); l.kind != listedNothing {
+	look := retention.Lookup{From: &s.retention.Finished}
+	for n := s.retention.Finished.First; n < s.retention.Finished.Next; n++ {
+		if l := look.At(n); l.Kind != record.ListedNothing {
 			listed++
-			size += retainedSize(s, l.key(), l.size)
+			size += retainedSize(s, l.Key(), l.Size)
 		} else {
 			gone++
 		}
@@ -61,8 +64,8 @@ func checkRetained(s *State) error {
 	for _, prefix := range []string{"t/", "h/"} {
 		s.rec.Scan(prefix, "", func(string, []byte) bool { stored++; return true })
 	}
-	if listed+own != stored || uint64(listed+gone) != s.retention.finished.next-s.retention.finished.first || size != s.retention.finished.bytes {
-		return fmt.Errorf("%d finished are stored, %d listed, %d counted, of %d bytes, counted %d", stored, listed, s.retention.finished.next-s.retention.finished.first, size, s.retention.finished.bytes)
+	if listed+own != stored || uint64(listed+gone) != s.retention.Finished.Next-s.retention.Finished.First || size != s.retention.Finished.Bytes {
+		return fmt.Errorf("%d finished are stored, %d listed, %d counted, of %d bytes, counted %d", stored, listed, s.retention.Finished.Next-s.retention.Finished.First, size, s.retention.Finished.Bytes)
 	}
 	return nil
 }
@@ -75,15 +78,15 @@ func checkShelves(s *State) (n int, err error) {
 			return err == nil
 		})
 	}
-	s.retention.check(each)
-	each(expiryPrefix, func(key string, b []byte) error {
+	s.retention.Check(each)
+	each(record.ExpiryPrefix, func(key string, b []byte) error {
 		n++
-		e := mustShelved(key, b)
-		size := retainedSize(s, e.key(), e.size)
-		if isLastingShelf(e.shelf) {
-			size = s.Task(e.id).lastingBytes(size)
+		e := retention.MustShelved(key, b)
+		size := retainedSize(s, e.Key(), e.Size)
+		if retention.IsLastingShelf(e.Shelf) {
+			size = s.Task(e.ID).LastingBytes(size)
 		}
-		if e.size != size {
+		if e.Size != size {
 			return fmt.Errorf("the entry %+v has a wrong size", e)
 		}
 		return nil
@@ -95,9 +98,9 @@ func checkShelves(s *State) (n int, err error) {
 func checkListRecords(s *State) error {
 	pages := uint64(0)
 	s.rec.Scan("F/", "", func(string, []byte) bool { pages++; return true })
-	full := s.retention.finished.next/pageEntries - s.retention.finished.first/pageEntries // without the last page, which may not be written yet
-	if pages < full || pages > full+min(s.retention.finished.next%pageEntries, 1) {
-		return fmt.Errorf("%d pages are stored, of %d to %d", pages, s.retention.finished.first, s.retention.finished.next)
+	full := s.retention.Finished.Next/retention.PageEntries - s.retention.Finished.First/retention.PageEntries // without the last page, which may not be written yet
+	if pages < full || pages > full+min(s.retention.Finished.Next%retention.PageEntries, 1) {
+		return fmt.Errorf("%d pages are stored, of %d to %d", pages, s.retention.Finished.First, s.retention.Finished.Next)
 	}
 	return nil
 }
@@ -106,14 +109,14 @@ func checkListRecords(s *State) error {
 func checkParkedCounts(s *State) error {
 	are := map[string]uint64{}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		if t := mustTask(rec); t.parked() {
+		if t := record.MustTask(rec); t.Parked() {
 			name, _ := namesOf(t)
 			are[name]++
 		}
 		return true
 	})
-	if !maps.Equal(are, s.retention.parked.byQueue) {
-		return fmt.Errorf("parked are %v, counted %v", are, s.retention.parked.byQueue)
+	if !maps.Equal(are, s.retention.Parked.ByQueue) {
+		return fmt.Errorf("parked are %v, counted %v", are, s.retention.Parked.ByQueue)
 	}
 	return nil
 }
@@ -124,8 +127,8 @@ func checkParked(s *State) error {
 		return err
 	}
 	again := mustLoad(s.settled())
-	if !maps.Equal(again.retention.parked.byQueue, s.retention.parked.byQueue) {
-		return fmt.Errorf("parked are %v, loaded %v", s.retention.parked.byQueue, again.retention.parked.byQueue)
+	if !maps.Equal(again.retention.Parked.ByQueue, s.retention.Parked.ByQueue) {
+		return fmt.Errorf("parked are %v, loaded %v", s.retention.Parked.ByQueue, again.retention.Parked.ByQueue)
 	}
 	return nil
 }
@@ -136,16 +139,16 @@ func checkKept(s *State) (n int, err error) {
 	s.rec.Scan("k/", "", func(key string, _ []byte) bool {
 		n++
 		id := strings.TrimPrefix(key, "k/")
-		k, t := s.retention.kept.byID[id], s.Task(id)
-		if k == nil || t == nil || !t.State.Final() || k.until < t.Finished+t.timing().Keep || k.until <= s.Clock {
+		k, t := s.retention.Kept.ByID[id], s.Task(id)
+		if k == nil || t == nil || !t.State.Final() || k.Until < t.Finished+t.Timing().Keep || k.Until <= s.Clock {
 			err = fmt.Errorf("task %s is kept as %+v", id, k)
 			return false
 		}
-		size += retainedSize(s, "t/"+id, s.retention.kept.byID[id].size)
+		size += retainedSize(s, "t/"+id, s.retention.Kept.ByID[id].Size)
 		return true
 	})
-	if err == nil && (n != len(s.retention.kept.byID) || n != len(s.retention.kept.byExpiry) || size != s.retention.kept.bytes) {
-		err = fmt.Errorf("%d tasks of %d bytes are kept, %d of %d counted", n, size, len(s.retention.kept.byID), s.retention.kept.bytes)
+	if err == nil && (n != len(s.retention.Kept.ByID) || n != len(s.retention.Kept.ByExpiry) || size != s.retention.Kept.Bytes) {
+		err = fmt.Errorf("%d tasks of %d bytes are kept, %d of %d counted", n, size, len(s.retention.Kept.ByID), s.retention.Kept.Bytes)
 	}
 	return n, err
 }
@@ -154,11 +157,11 @@ func checkKept(s *State) (n int, err error) {
 // shorter or longer than the usual one.
 func TestKeep(t *testing.T) {
 	s := newScene(t, 1)
-	s.submit("first", "", Timing{})
-	s.end("first", Success)
-	for id, keep := range map[string]int64{"short": 3 * second, "long": Retention + 2*second, "default": 0} {
-		s.submit(id, "", Timing{Keep: keep})
-		s.end(id, Success)
+	s.submit("first", "", record.Timing{})
+	s.end("first", record.Success)
+	for id, keep := range map[string]int64{"short": 3 * record.Second, "long": record.Retention + 2*record.Second, "default": 0} {
+		s.submit(id, "", record.Timing{Keep: keep})
+		s.end(id, record.Success)
 	}
 	there := func() (out []string) {
 		for _, id := range []string{"short", "default", "long"} {
@@ -171,31 +174,31 @@ func TestKeep(t *testing.T) {
 	for _, x := range []struct {
 		wait int64
 		want string
-	}{{3*second - 1, "short default long"}, {1, "default long"}, {Retention - 3*second, "long"}, {2 * second, ""}} {
+	}{{3*record.Second - 1, "short default long"}, {1, "default long"}, {record.Retention - 3*record.Second, "long"}, {2 * record.Second, ""}} {
 		s.wait(x.wait)
-		s.submit(fmt.Sprint("next", s.now), "", Timing{}) // retention is checked when a task ends
-		s.end(fmt.Sprint("next", s.now), Success)
+		s.submit(fmt.Sprint("next", s.now), "", record.Timing{}) // retention is checked when a task ends
+		s.end(fmt.Sprint("next", s.now), record.Success)
 		s.reload()
 		if got := strings.Join(there(), " "); got != x.want {
-			t.Errorf("%d seconds later: %q, want %q", x.wait/second, got, x.want)
+			t.Errorf("%d seconds later: %q, want %q", x.wait/record.Second, got, x.want)
 		}
 	}
-	s.refused(&Submit{ID: "x", Kind: Run, Options: &TaskOptions{Timing: Timing{Keep: MaxKeep + 1}}}, Invalid, "kept")
+	s.refused(&record.Submit{ID: "x", Kind: record.Run, Options: &record.TaskOptions{Timing: record.Timing{Keep: record.MaxKeep + 1}}}, record.Invalid, "kept")
 }
 
 // TestKeptForFold checks that results are kept until they are folded.
 func TestKeptForFold(t *testing.T) {
 	s := newScene(t, 1)
-	s.do(&OpenJob{ID: "j", Fold: "f"})
-	s.submit("first", "f", Timing{})
-	s.do(&Submit{ID: "a", Job: "j", Kind: Run, Options: &TaskOptions{Timing: Timing{Keep: second}}})
-	s.end("a", Success)
-	s.wait(2 * second)
-	s.wantState("a", Succeeded)
+	s.do(&record.OpenJob{ID: "j", Fold: "f"})
+	s.submit("first", "f", record.Timing{})
+	s.do(&record.Submit{ID: "a", Job: "j", Kind: record.Run, Options: &record.TaskOptions{Timing: record.Timing{Keep: record.Second}}})
+	s.end("a", record.Success)
+	s.wait(2 * record.Second)
+	s.wantState("a", record.Succeeded)
 	s.reload()
-	s.end("first", Success)
-	s.end("a/fold", Success)
-	s.wait(neededExtension)
+	s.end("first", record.Success)
+	s.end("a/fold", record.Success)
+	s.wait(retention.NeededExtension)
 	if s.state.Task("a") != nil {
 		t.Error("it is kept after it was folded")
 	}
@@ -204,12 +207,12 @@ func TestKeptForFold(t *testing.T) {
 // TestKeptFully checks that the tasks that expire next are removed if a limit is exceeded.
 func TestKeptFully(t *testing.T) {
 	s := newScene(t, 1)
-	for i := range MaxKept {
+	for i := range retention.MaxKept {
 		id := fmt.Sprint("x", i)
-		s.state.retention.kept.byID[id] = &kept{id: id}
+		s.state.retention.Kept.ByID[id] = &retention.Kept{ID: id}
 	}
-	s.submit("a", "", Timing{Keep: second})
-	s.end("a", Success)
+	s.submit("a", "", record.Timing{Keep: record.Second})
+	s.end("a", record.Success)
 	if s.state.Task("a") != nil {
 		t.Error("a task is kept past the limit")
 	}
@@ -221,11 +224,11 @@ func TestFinishedFrom(t *testing.T) {
 	var want []string
 	for i := range 40 {
 		id := fmt.Sprintf("t%02d", i)
-		s.submit(id, "", Timing{Keep: []int64{0, 3600 * second, 0}[i%3]})
-		s.end(id, Permanent)
+		s.submit(id, "", record.Timing{Keep: []int64{0, 3600 * record.Second, 0}[i%3]})
+		s.end(id, record.Permanent)
 		s.wait(1)
 		if i%7 == 3 {
-			s.do(&RemoveTask{ID: id})
+			s.do(&record.RemoveTask{ID: id})
 		} else {
 			want = append(want, id)
 		}
@@ -234,7 +237,7 @@ func TestFinishedFrom(t *testing.T) {
 	for look := 1; look < 50; look += 3 {
 		var got []string
 		for from := ""; ; {
-			next, err := s.state.FinishedFrom(from, look, func(t *TaskRecord) bool { got = append(got, t.ID); return len(got)%5 != 0 })
+			next, err := s.state.FinishedFrom(from, look, func(t *record.Task) bool { got = append(got, t.ID); return len(got)%5 != 0 })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -257,23 +260,23 @@ func TestFinishedFrom(t *testing.T) {
 // A finished task is kept while a live task depends on it.
 func TestKeptForDependents(t *testing.T) {
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{Level: NewestLevel})
-	s.submit("short", "", Timing{Keep: second})
-	s.end("short", Success)
-	s.submit("plain", "", Timing{})
-	s.end("plain", Success)
-	s.submit("both", "", Timing{After: []string{"short", "plain"}, AfterWhen: AllSucceeded, At: s.now + 2*Retention})
-	s.wait(2*Retention - second)
-	s.submit("next", "", Timing{}) // retention is checked when a task ends
-	s.end("next", Success)
+	s.do(&record.RaiseLevel{Level: record.NewestLevel})
+	s.submit("short", "", record.Timing{Keep: record.Second})
+	s.end("short", record.Success)
+	s.submit("plain", "", record.Timing{})
+	s.end("plain", record.Success)
+	s.submit("both", "", record.Timing{After: []string{"short", "plain"}, AfterWhen: record.AllSucceeded, At: s.now + 2*record.Retention})
+	s.wait(2*record.Retention - record.Second)
+	s.submit("next", "", record.Timing{}) // retention is checked when a task ends
+	s.end("next", record.Success)
 	s.reload()
-	s.wait(second)
-	s.wantState("both", Running)
-	s.wantState("short", Succeeded)
-	s.wantState("plain", Succeeded)
-	s.end("both", Success)
-	s.wait(neededExtension)
-	if s.state.Task("short") != nil || s.state.Task("plain") != nil || len(s.state.dependencies.count) != 0 {
+	s.wait(record.Second)
+	s.wantState("both", record.Running)
+	s.wantState("short", record.Succeeded)
+	s.wantState("plain", record.Succeeded)
+	s.end("both", record.Success)
+	s.wait(retention.NeededExtension)
+	if s.state.Task("short") != nil || s.state.Task("plain") != nil || len(s.state.dependencies.Count) != 0 {
 		t.Error("they are kept after the task that ran after them ended")
 	}
 }
@@ -281,14 +284,14 @@ func TestKeptForDependents(t *testing.T) {
 // longJob returns a scene in which the job j runs the task last, and its tasks first and short have ended.
 func longJob(t *testing.T, level uint64) *scene {
 	s := newScene(t, 3)
-	s.do(&RaiseLevel{level})
-	s.do(&OpenJob{ID: "j"})
+	s.do(&record.RaiseLevel{Level: level})
+	s.do(&record.OpenJob{ID: "j"})
 	for _, id := range []string{"first", "short", "last"} {
-		s.do(&Submit{ID: id, Job: "j", Kind: Run, Options: &TaskOptions{Timing: Timing{Keep: map[string]int64{"short": second}[id]}}})
+		s.do(&record.Submit{ID: id, Job: "j", Kind: record.Run, Options: &record.TaskOptions{Timing: record.Timing{Keep: map[string]int64{"short": record.Second}[id]}}})
 	}
-	s.do(&SealJob{ID: "j", Total: 3})
-	s.end("first", Success)
-	s.end("short", Success)
+	s.do(&record.SealJob{ID: "j", Total: 3})
+	s.end("first", record.Success)
+	s.end("short", record.Success)
 	return s
 }
 
@@ -296,31 +299,31 @@ func longJob(t *testing.T, level uint64) *scene {
 func (s *scene) has(id string, after int64) bool {
 	s.t.Helper()
 	s.wait(after)
-	s.submit(fmt.Sprint("other", s.now), "", Timing{})
-	s.end(fmt.Sprint("other", s.now), Success)
+	s.submit(fmt.Sprint("other", s.now), "", record.Timing{})
+	s.end(fmt.Sprint("other", s.now), record.Success)
 	return s.state.Task(id) != nil
 }
 
 func TestLongJobKeepsItsResults(t *testing.T) {
-	if longJob(t, WholeJobs-1).has("first", Retention) {
+	if longJob(t, since.WholeJobs-1).has("first", record.Retention) {
 		t.Error("an earlier level keeps the task")
 	}
-	s := longJob(t, WholeJobs)
-	if !s.has("first", Retention) || !s.has("first", 2*Retention) || s.has("short", 1) {
+	s := longJob(t, since.WholeJobs)
+	if !s.has("first", record.Retention) || !s.has("first", 2*record.Retention) || s.has("short", 1) {
 		t.Fatalf("while the job runs: %+v and %+v", s.state.Task("first"), s.state.Task("short"))
 	}
 	s.reload()
 	if err := checkRetained(s.state); err != nil {
 		t.Error(err)
 	}
-	s.end("last", Success)
-	if !s.has("first", RetentionAfterJob-1) || s.has("first", 1) {
+	s.end("last", record.Success)
+	if !s.has("first", record.RetentionAfterJob-1) || s.has("first", 1) {
 		t.Error("the task does not expire at RetentionAfterJob")
 	}
 
-	s = longJob(t, WholeJobs)
-	s.state.retention.kept.bytes += MaxKeptBytes / 10 * 9
-	if s.has("first", Retention) {
+	s = longJob(t, since.WholeJobs)
+	s.state.retention.Kept.Bytes += retention.MaxKeptBytes / 10 * 9
+	if s.has("first", record.Retention) {
 		t.Error("the task is kept beyond the limit")
 	}
 }
@@ -330,26 +333,26 @@ func TestOpenJobKeepsItsFiles(t *testing.T) {
 	for _, x := range []struct {
 		level uint64
 		full  bool
-	}{{RetentionByOutcome - 1, false}, {RetentionByOutcome - 1, true}, {NewestLevel, false}, {NewestLevel, true}} {
+	}{{since.RetentionByOutcome - 1, false}, {since.RetentionByOutcome - 1, true}, {record.NewestLevel, false}, {record.NewestLevel, true}} {
 		s, full := newScene(t, 1), x.full
-		s.do(&RaiseLevel{x.level})
-		s.do(&WorkerUp{Worker: "x", Incarnation: 1, Slots: 1, Has: runsEverything})
+		s.do(&record.RaiseLevel{Level: x.level})
+		s.do(&record.WorkerUp{Worker: "x", Incarnation: 1, Slots: 1, Has: runsEverything})
 		s.do(uploadOf("exe"))
-		s.do(&OpenJob{ID: "j", Work: string(kinds.Program), Attached: programOf("exe")})
-		s.do(&Submit{ID: "a", Job: "j", Kind: Run, Options: workOptions(kinds.Program, nil)})
+		s.do(&record.OpenJob{ID: "j", Work: string(kinds.Program), Attached: programOf("exe")})
+		s.do(&record.Submit{ID: "a", Job: "j", Kind: record.Run, Options: workOptions(kinds.Program, nil)})
 		s.do(uploadOf("files"))
-		s.do(&Complete{Task: "a", Attempt: 1, Worker: "x", Incarnation: 1, Status: Success, Files: manifestOf("files")})
+		s.do(&record.Complete{Task: "a", Attempt: 1, Worker: "x", Incarnation: 1, Status: record.Success, Files: manifestOf("files")})
 		if full {
-			s.state.retention.limits.class.bytes = 0
+			s.state.retention.Limits.Class.Bytes = 0
 		} else {
-			s.wait(Retention)
+			s.wait(record.Retention)
 		}
 		s.wait(1)
-		if s.state.retention.finished.first == 0 || s.state.Part(uploadOf("files").Hash) == nil {
-			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.state.retention.finished.first, s.state.Task("a"))
+		if s.state.retention.Finished.First == 0 || s.state.Part(uploadOf("files").Hash) == nil {
+			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.state.retention.Finished.First, s.state.Task("a"))
 		}
-		s.do(&CancelJob{ID: "j"})
-		s.wait(RetentionAfterJob)
+		s.do(&record.CancelJob{ID: "j"})
+		s.wait(record.RetentionAfterJob)
 		if s.state.Part(uploadOf("files").Hash) != nil {
 			t.Errorf("full: %v; the files remain", full)
 		}

@@ -3,11 +3,14 @@ package scheduler
 import (
 	"strings"
 	"testing"
+
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
 )
 
 func passWeeks(s *bank) {
 	for range 3 {
-		s.state.Advance(s.state.Clock + Retention)
+		s.state.Advance(s.state.Clock + record.Retention)
 		s.state = mustLoad(s.state.settled())
 	}
 }
@@ -23,39 +26,39 @@ func TestCancelledReplyStays(t *testing.T) {
 				}
 			}
 		}
-		s.order(func(*Complete) {})
-		s.want(OK, s.admin, &Cancel{"o/1r"})
-		s.report("o/1", Complete{Status: Success})
+		s.order(func(*record.Complete) {})
+		s.want(record.OK, s.admin, &record.Cancel{ID: "o/1r"})
+		s.report("o/1", record.Complete{Status: record.Success})
 		wantKept(upgrade())
-		s.want(OK, s.admin, &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
+		s.want(record.OK, s.admin, &record.Submit{ID: "drop", Namespace: "acct-1", Kind: record.Drop})
 		wantKept(false)
 	})
 }
 
 func TestWantedFailuresCountAsMemory(t *testing.T) {
 	acrossLevels(t, func(s *bank, upgrade func() bool) {
-		s.order(func(*Complete) {})
-		s.report("o/1", Complete{Status: Success})
-		s.report("o/1r", Complete{Status: Failure, Cause: panicked})
+		s.order(func(*record.Complete) {})
+		s.report("o/1", record.Complete{Status: record.Success})
+		s.report("o/1r", record.Complete{Status: record.Failure, Cause: panicked})
 		isNew, before := upgrade(), s.state.Memory().Used
 		passWeeks(s)
 		if used := s.state.Memory().Used; (used > before) != isNew {
 			s.t.Errorf("the account has gone from %d to %d bytes", before, used)
 		}
-		if !s.state.retention.kept.canKeepForJob(MaxKeptBytes / 10 * 9) {
+		if !s.state.retention.Kept.CanKeepForJob(retention.MaxKeptBytes / 10 * 9) {
 			s.t.Error("the wanted tasks take the room of long jobs")
 		}
 		if !isNew {
 			return
 		}
-		s.state.Step(&SetMemory{Bytes: keptMemory, Node: "n1"})
-		s.want(OK, s.web, payment("first"))
+		s.state.Step(&record.SetMemory{Bytes: record.KeptMemory, Node: "n1"})
+		s.want(record.OK, s.web, payment("first"))
 		if r := s.state.Step(payment("more")); !strings.Contains(r.Detail, "2 finished tasks count too") {
 			s.t.Errorf("a full farm answers %+v", r)
 		}
-		s.report("first", Complete{Status: Success})
-		s.want(OK, s.admin, &RemoveTask{ID: "o/1r"})
-		s.state.Advance(s.state.Clock + wantedExtension)
+		s.report("first", record.Complete{Status: record.Success})
+		s.want(record.OK, s.admin, &record.RemoveTask{ID: "o/1r"})
+		s.state.Advance(s.state.Clock + retention.WantedExtension)
 		if used := s.state.Memory().Used; used != before {
 			s.t.Errorf("the account has %d bytes after the removal, want %d", used, before)
 		}

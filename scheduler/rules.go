@@ -1,20 +1,20 @@
 package scheduler
 
+import "farm/scheduler/record"
+
 // Each command has one row, which answers all questions that the shared parts of Step ask about it:
 // who may request it, whether it needs space, and what follows its success. A row stands in the file
-// SUBJECT_rules.go, and a method of the command returns it:
-//
-//	func (c *SetQueue) row() row { return setQueueRules.of(c) }
+// SUBJECT_rules.go, and rowOf finds it.
 //
 // Commands with the same answers share a row. No column has a default, so the author of a command
 // decides each question. TestEachCommandHasARow fails for a command without a row, and for an empty column.
 
 // rules is the row for commands of the type C.
-type rules[C Command] struct {
+type rules[C record.Command] struct {
 	// right returns the rights of which a token needs one, or 0 if no token may request the command.
-	right func(C) Right
+	right func(C) record.Right
 	// covers checks that the patterns of a token match everything that the command uses.
-	covers func(*State, *Token, C) Result
+	covers func(*State, *record.Token, C) record.Result
 	// starts returns the work that the command makes run, now or later.
 	starts func(*State, C) startedWork
 	// lends is yes if that work can have the rights of another token than the client's.
@@ -26,8 +26,8 @@ type rules[C Command] struct {
 	backlog func(*State, C) bool
 	// holds returns the options whose programs and files the command will hold, so that Step checks
 	// them before anything changes. It returns nil for a command that is refused or repeats another
-	// one, because clients upload only after the answer Missing. See blob_held.go.
-	holds func(*State, C) *TaskOptions
+	// one, because clients upload only after the answer Missing. See blobs/blob.go.
+	holds func(*State, C) *record.TaskOptions
 
 	// audit adds the event of a command that has succeeded in a secured farm.
 	audit func(*State, C)
@@ -50,152 +50,203 @@ const (
 
 // startedWork describes the task that a command makes run. It is zero if there is none.
 type startedWork struct {
-	options *TaskOptions // can be nil
-	owner   string       // token whose rights existing work has; empty for new work
-	exempt  bool         // the client needs no allowance for it, as for the call of a deployed method
+	options *record.TaskOptions // can be nil
+	owner   string              // token whose rights existing work has; empty for new work
+	exempt  bool                // the client needs no allowance for it, as for the call of a deployed method
 }
 
 // row is a rules value of any type. Its methods take only the commands of that row.
 type row interface {
-	rightFor(Command) Right
-	coversCommand(*State, *Token, Command) Result
-	workStarted(*State, Command) startedWork
+	rightFor(record.Command) record.Right
+	coversCommand(*State, *record.Token, record.Command) record.Result
+	workStarted(*State, record.Command) startedWork
 	canLend() bool
-	addsData(*State, Command) bool
-	waitsForMemory(*State, Command) bool
-	heldOptions(*State, Command) *TaskOptions
-	auditCommand(*State, Command)
-	reviewPlaces(*State, Command)
-	stillCancels(*State, Command) bool
-	duringPause(*State, Command) pauseRule
+	addsData(*State, record.Command) bool
+	waitsForMemory(*State, record.Command) bool
+	heldOptions(*State, record.Command) *record.TaskOptions
+	auditCommand(*State, record.Command)
+	reviewPlaces(*State, record.Command)
+	stillCancels(*State, record.Command) bool
+	duringPause(*State, record.Command) pauseRule
 }
 
-// rowOf returns the row of a command. The released interface Command cannot get another method. No
-// token may request a type of another package, and Step does not apply it.
-func rowOf(c Command) row {
-	if own, ok := c.(interface{ row() row }); ok {
-		return own.row()
+// rowOf returns the row of a command. No token may request a type of another package, and Step
+// does not apply it.
+//
+//nolint:gocyclo,funlen // the switch is a table
+func rowOf(c record.Command) row {
+	switch c.(type) {
+	case *record.ChangeMember, *record.ConfirmBackup, *record.CreateToken, *record.HandOverToken,
+		*record.RemoveToken, *record.RenewToken, *record.Rotate, *record.Secure:
+		return &adminRules
+	case *record.Enroll:
+		return &enrollRules
+	case *record.Deploy:
+		return &deployRules
+	case *record.RemoveDeployment:
+		return &removeDeploymentRules
+	case *record.OpenJob:
+		return &openJobRules
+	case *record.AttendJob, *record.LimitFailures, *record.LimitJob, *record.RaiseRetries,
+		*record.SealJob, *record.SpeculateJob:
+		return &jobRules
+	case *record.CancelJob:
+		return &cancelJobRules
+	case *record.RemoveJob:
+		return &removeJobRules
+	case *record.Replace:
+		return &replaceRules
+	case *record.AdoptWork, *record.As, *record.Tick, *record.FoundCluster,
+		*record.NodeStarted, *record.SetShift, *record.SetFull, *record.SetMemory,
+		*record.EndUploads, *record.FenceUploads, *record.FireSchedule, *record.Speculate,
+		*record.WorkerHost, *record.FreeFiles, *record.AdvanceSprint, *record.StoreLoops:
+		return &nodeRules
+	case *record.EndPause:
+		return &endPauseRules
+	case *record.RaiseLevel:
+		return &raiseLevelRules
+	case *record.Upload:
+		return &uploadRules
+	case *record.PutSchedule:
+		return &putScheduleRules
+	case *record.ChangeSchedule:
+		return &changeScheduleRules
+	case *record.OpenStep:
+		return &openStepRules
+	case *record.ChangeStep:
+		return &changeStepRules
+	case *record.ReceiveFiles:
+		return &receiveFilesRules
+	case *record.Submit:
+		return &submitRules
+	case *record.Retry:
+		return &retryRules
+	case *record.Cancel, *record.Hear, *record.PurgeTask, *record.RemoveTask:
+		return &taskRules
+	case *record.Detach:
+		return &detachRules
+	case *record.KeepReceipt:
+		return &keepReceiptRules
+	case *record.SetQueue:
+		return &setQueueRules
+	case *record.Complete, *record.SaveCheckpoint:
+		return &reportRules
+	case *record.WorkerUp:
+		return &workerUpRules
+	case *record.Return, *record.WorkerHeard, *record.WorkerLost, *record.WorkerOffers,
+		*record.WorkerSilent, *record.WorkerSlots:
+		return &workerRules
+	case *record.DrainWorker:
+		return &drainWorkerRules
+	case *record.OrderWorker:
+		return &orderWorkerRules
 	}
 	return &nodeRules
 }
 
-// of returns the row. Its argument lets the compiler check that the row suits the command.
-func (r *rules[C]) of(C) row { return r }
+func (r *rules[C]) rightFor(c record.Command) record.Right { return r.right(c.(C)) }
 
-func (r *rules[C]) rightFor(c Command) Right { return r.right(c.(C)) }
+func (r *rules[C]) coversCommand(s *State, t *record.Token, c record.Command) record.Result {
+	return r.covers(s, t, c.(C))
+}
 
-func (r *rules[C]) coversCommand(s *State, t *Token, c Command) Result { return r.covers(s, t, c.(C)) }
-
-func (r *rules[C]) workStarted(s *State, c Command) startedWork { return r.starts(s, c.(C)) }
+func (r *rules[C]) workStarted(s *State, c record.Command) startedWork { return r.starts(s, c.(C)) }
 
 func (r *rules[C]) canLend() bool { return r.lends == yes }
 
-func (r *rules[C]) addsData(s *State, c Command) bool { return r.adds(s, c.(C)) }
+func (r *rules[C]) addsData(s *State, c record.Command) bool { return r.adds(s, c.(C)) }
 
-func (r *rules[C]) waitsForMemory(s *State, c Command) bool { return r.backlog(s, c.(C)) }
+func (r *rules[C]) waitsForMemory(s *State, c record.Command) bool { return r.backlog(s, c.(C)) }
 
-func (r *rules[C]) heldOptions(s *State, c Command) *TaskOptions { return r.holds(s, c.(C)) }
+func (r *rules[C]) heldOptions(s *State, c record.Command) *record.TaskOptions {
+	return r.holds(s, c.(C))
+}
 
-func (r *rules[C]) auditCommand(s *State, c Command) { r.audit(s, c.(C)) }
+func (r *rules[C]) auditCommand(s *State, c record.Command) { r.audit(s, c.(C)) }
 
-func (r *rules[C]) reviewPlaces(s *State, c Command) { r.review(s, c.(C)) }
+func (r *rules[C]) reviewPlaces(s *State, c record.Command) { r.review(s, c.(C)) }
 
-func (r *rules[C]) stillCancels(s *State, c Command) bool { return r.continues(s, c.(C)) }
+func (r *rules[C]) stillCancels(s *State, c record.Command) bool { return r.continues(s, c.(C)) }
 
-func (r *rules[C]) duringPause(s *State, c Command) pauseRule { return r.paused(s, c.(C)) }
+func (r *rules[C]) duringPause(s *State, c record.Command) pauseRule { return r.paused(s, c.(C)) }
 
 // ---- functions that many rows have in a column ----
 
-func onlyNodes[C Command](C) Right { return 0 }
-func mayRun[C Command](C) Right    { return MayRun }
-func mayManage[C Command](C) Right { return MayManage }
+func onlyNodes[C record.Command](C) record.Right { return 0 }
+func mayRun[C record.Command](C) record.Right    { return record.MayRun }
+func mayManage[C record.Command](C) record.Right { return record.MayManage }
 
 // anyPatterns fills the column "covers" for a command that uses no names.
-func anyPatterns[C Command](*State, *Token, C) Result { return Result{Code: OK} }
+func anyPatterns[C record.Command](*State, *record.Token, C) record.Result {
+	return record.Result{Code: record.OK}
+}
 
 // noPatterns fills the column "covers" for a command that concerns the whole farm.
-func noPatterns[C Command](_ *State, t *Token, _ C) Result {
-	return refuse(Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
+func noPatterns[C record.Command](_ *State, t *record.Token, _ C) record.Result {
+	return record.Refuse(record.Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
 }
 
 // admitsItsValues fills the column "holds" for a command whose own rule checks the very values that it
 // then holds. Missing is one of several answers there, and their order is released.
-func admitsItsValues[C Command](*State, C) *TaskOptions { return nil }
+func admitsItsValues[C record.Command](*State, C) *record.TaskOptions { return nil }
 
-func holdsNothing[C Command](*State, C) *TaskOptions { return nil }
-func startsNothing[C Command](*State, C) startedWork { return startedWork{} }
-func never[C Command](*State, C) bool                { return false }
-func nothing[C Command](*State, C)                   {}
+func holdsNothing[C record.Command](*State, C) *record.TaskOptions { return nil }
+func startsNothing[C record.Command](*State, C) startedWork        { return startedWork{} }
+func never[C record.Command](*State, C) bool                       { return false }
+func nothing[C record.Command](*State, C)                          {}
 
 // ---- commands of the nodes ----
 
 // nodeRules is the row of the commands that only nodes request, and that pass in a full farm. The
 // tasks of FireSchedule are checked one by one, and the command inside an As has its own row.
-var nodeRules = rules[Command]{
-	right:     onlyNodes[Command],
-	covers:    noPatterns[Command],
-	starts:    startsNothing[Command],
+var nodeRules = rules[record.Command]{
+	right:     onlyNodes[record.Command],
+	covers:    noPatterns[record.Command],
+	starts:    startsNothing[record.Command],
 	lends:     no,
-	adds:      never[Command],
-	backlog:   never[Command],
-	holds:     holdsNothing[Command],
-	audit:     nothing[Command],
-	review:    nothing[Command],
-	continues: never[Command],
-	paused:    pauseAccepts[Command],
+	adds:      never[record.Command],
+	backlog:   never[record.Command],
+	holds:     holdsNothing[record.Command],
+	audit:     nothing[record.Command],
+	review:    nothing[record.Command],
+	continues: never[record.Command],
+	paused:    pauseAccepts[record.Command],
 }
 
-func (c *As) row() row           { return nodeRules.of(c) }
-func (c *Tick) row() row         { return nodeRules.of(c) }
-func (c *FoundCluster) row() row { return nodeRules.of(c) }
-func (c *NodeStarted) row() row  { return nodeRules.of(c) }
-func (c *SetShift) row() row     { return nodeRules.of(c) }
-func (c *SetFull) row() row      { return nodeRules.of(c) }
-func (c *SetMemory) row() row    { return nodeRules.of(c) }
-func (c *EndUploads) row() row   { return nodeRules.of(c) }
-func (c *FenceUploads) row() row { return nodeRules.of(c) }
-func (c *FireSchedule) row() row { return nodeRules.of(c) }
-func (c *Speculate) row() row    { return nodeRules.of(c) }
-func (c *WorkerHost) row() row   { return nodeRules.of(c) }
-
-var raiseLevelRules = rules[*RaiseLevel]{
-	right:     onlyNodes[*RaiseLevel],
-	covers:    noPatterns[*RaiseLevel],
-	starts:    startsNothing[*RaiseLevel],
+var raiseLevelRules = rules[*record.RaiseLevel]{
+	right:     onlyNodes[*record.RaiseLevel],
+	covers:    noPatterns[*record.RaiseLevel],
+	starts:    startsNothing[*record.RaiseLevel],
 	lends:     no,
-	adds:      never[*RaiseLevel],
-	backlog:   never[*RaiseLevel],
-	holds:     holdsNothing[*RaiseLevel],
-	audit:     nothing[*RaiseLevel],
+	adds:      never[*record.RaiseLevel],
+	backlog:   never[*record.RaiseLevel],
+	holds:     holdsNothing[*record.RaiseLevel],
+	audit:     nothing[*record.RaiseLevel],
 	review:    (*State).reviewAtNewLevel,
-	continues: never[*RaiseLevel],
-	paused:    pauseAccepts[*RaiseLevel],
+	continues: never[*record.RaiseLevel],
+	paused:    pauseAccepts[*record.RaiseLevel],
 }
 
-func (c *RaiseLevel) row() row { return raiseLevelRules.of(c) }
-
-func (s *State) reviewAtNewLevel(*RaiseLevel) {
+func (s *State) reviewAtNewLevel(*record.RaiseLevel) {
 	s.reviewPlaces()
-	s.reviewClaims(func(*TaskRecord) bool { return true })
+	s.reviewClaims(func(*record.Task) bool { return true })
 }
 
-var uploadRules = rules[*Upload]{
-	right:     onlyNodes[*Upload],
-	covers:    noPatterns[*Upload],
-	starts:    startsNothing[*Upload],
+var uploadRules = rules[*record.Upload]{
+	right:     onlyNodes[*record.Upload],
+	covers:    noPatterns[*record.Upload],
+	starts:    startsNothing[*record.Upload],
 	lends:     no,
 	adds:      (*State).uploadAdds,
-	backlog:   never[*Upload], // chunks are on disk
-	holds:     holdsNothing[*Upload],
-	audit:     nothing[*Upload],
-	review:    nothing[*Upload],
-	continues: never[*Upload],
-	paused:    pauseRefuses[*Upload],
+	backlog:   never[*record.Upload], // chunks are on disk
+	holds:     holdsNothing[*record.Upload],
+	audit:     nothing[*record.Upload],
+	review:    nothing[*record.Upload],
+	continues: never[*record.Upload],
+	paused:    pauseRefuses[*record.Upload],
 }
 
-func (c *Upload) row() row { return uploadRules.of(c) }
-
-func (s *State) uploadAdds(c *Upload) bool {
-	_, there := s.blobs.chunks.count(c.Hash)
-	return !there && !s.blobs.uploadsWhenFull(c.Owner, &s.workers, s.Level)
+func (s *State) uploadAdds(c *record.Upload) bool {
+	_, there := s.blobs.Chunks.Count(c.Hash)
+	return !there && !s.blobs.UploadsWhenFull(c.Owner, &s.workers, s.Level)
 }

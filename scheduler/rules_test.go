@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/record"
 )
 
 func receiverOf(fn *ast.FuncDecl) string {
@@ -36,13 +37,13 @@ func (s *sources) typesWithMethod(name string) (list []string) {
 }
 
 // commandsByType returns a command of each type that the log can have, by the name of that type.
-func commandsByType() map[string]Command {
-	commands := map[string]Command{}
-	for _, c := range []Command{&As{}, &PutSchedule{}} { // these need a command inside
+func commandsByType() map[string]record.Command {
+	commands := map[string]record.Command{}
+	for _, c := range []record.Command{&record.As{}, &record.PutSchedule{}} { // these need a command inside
 		commands[reflect.TypeOf(c).Elem().Name()] = c
 	}
 	for kind := range 256 {
-		c, err := DecodeCommand(wire.NewReader(append([]byte{byte(kind)}, bytes.Repeat([]byte{0}, 200)...)))
+		c, err := record.DecodeCommand(wire.NewReader(append([]byte{byte(kind)}, bytes.Repeat([]byte{0}, 200)...)))
 		if err == nil {
 			commands[reflect.TypeOf(c).Elem().Name()] = c
 		}
@@ -50,9 +51,22 @@ func commandsByType() map[string]Command {
 	return commands
 }
 
+// casesOfRowOf returns the names of the commands that rowOf lists. All others get its default.
+func casesOfRowOf(t *testing.T) (names []string) {
+	t.Helper()
+	for node := range ast.Preorder(parse(t, ".", func(name string) bool { return name == "rules.go" }).files[0]) {
+		if clause, ok := node.(*ast.CaseClause); ok {
+			for _, x := range clause.List {
+				names = append(names, strings.TrimPrefix(types.ExprString(x), "*record."))
+			}
+		}
+	}
+	return names
+}
+
 func TestEachCommandHasARow(t *testing.T) {
-	source, commands := parse(t, ".", isSource), commandsByType()
-	withRow := source.typesWithMethod("row") // a command must not inherit the row of a type that it embeds
+	source, commands := parse(t, "record", isSource), commandsByType()
+	withRow := casesOfRowOf(t)
 	for _, name := range source.typesWithMethod("AppendTo") {
 		switch {
 		case name == "Access": // a part of Complete
@@ -79,7 +93,7 @@ func (*foreignCommand) AppendTo(b []byte) []byte { return b }
 
 func TestNoTokenMayRequestAForeignCommand(t *testing.T) {
 	s := newSecuredState(t)
-	if r := s.state.Permits(s.admin, &foreignCommand{}); r.Code != Denied {
+	if r := s.state.Permits(s.admin, &foreignCommand{}); r.Code != record.Denied {
 		t.Errorf("got %+v, want Denied", r)
 	}
 }

@@ -3,27 +3,29 @@ package scheduler
 import (
 	"fmt"
 	"testing"
+
+	"farm/scheduler/record"
 )
 
 func TestNodeStarted(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	start := func(n uint64, mark string) Start { return Start{n, mark} }
+	start := func(n uint64, mark string) record.Start { return record.Start{Number: n, Mark: mark} }
 	for i, c := range []struct {
 		instance  string
-		last, new Start
-		want      Code
+		last, new record.Start
+		want      record.Code
 	}{
-		{"i", Start{}, start(1, "a"), OK},
-		{"i", Start{}, start(1, "a"), Duplicate}, // the node crashed before it received the answer
-		{"i", start(1, "a"), start(2, "b"), OK},
-		{"i", start(1, "a"), start(2, "c"), Stale}, // a copy of the folder
-		{"i", start(2, "b"), start(3, "d"), OK},
-		{"i", start(1, "a"), start(2, "b"), Stale},
-		{"j", Start{}, start(1, "e"), OK}, // an empty folder replaced the old one
-		{"i", start(3, "d"), start(4, "f"), OK},
-		{"i", start(4, "f"), Start{}, Invalid},
+		{"i", record.Start{}, start(1, "a"), record.OK},
+		{"i", record.Start{}, start(1, "a"), record.Duplicate}, // the node crashed before it received the answer
+		{"i", start(1, "a"), start(2, "b"), record.OK},
+		{"i", start(1, "a"), start(2, "c"), record.Stale}, // a copy of the folder
+		{"i", start(2, "b"), start(3, "d"), record.OK},
+		{"i", start(1, "a"), start(2, "b"), record.Stale},
+		{"j", record.Start{}, start(1, "e"), record.OK}, // an empty folder replaced the old one
+		{"i", start(3, "d"), start(4, "f"), record.OK},
+		{"i", start(4, "f"), record.Start{}, record.Invalid},
 	} {
-		r := s.Step(&NodeStarted{Node: "n1", Instance: c.instance, Last: c.last, New: c.new})
+		r := s.Step(&record.NodeStarted{Node: "n1", Instance: c.instance, Last: c.last, New: c.new})
 		if r.Code != c.want {
 			t.Errorf("start %d: %v %s, want %v", i, r.Code, r.Detail, c.want)
 		}
@@ -36,9 +38,9 @@ func TestStartsAreBounded(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	for i := range MaxNodes + 1 {
 		s.Advance(int64(1 + i))
-		s.Step(&NodeStarted{Node: fmt.Sprint("n", i), New: Start{1, "a"}})
+		s.Step(&record.NodeStarted{Node: fmt.Sprint("n", i), New: record.Start{Number: 1, Mark: "a"}})
 	}
-	if s.StartOf("n0", "") != (Start{}) || s.StartOf("n1", "") == (Start{}) || s.StartOf(fmt.Sprint("n", MaxNodes), "") == (Start{}) {
+	if s.StartOf("n0", "") != (record.Start{}) || s.StartOf("n1", "") == (record.Start{}) || s.StartOf(fmt.Sprint("n", MaxNodes), "") == (record.Start{}) {
 		t.Error("it forgot another node than the first")
 	}
 }

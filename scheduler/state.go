@@ -7,133 +7,83 @@ import (
 	"slices"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/ledger"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/internal/receipts"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/internal/workers"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
-
-// Records is the durable part of the state: an ordered map. Neither side changes a value after
-// passing it. Implementations need not be safe for concurrent use.
-type Records interface {
-	Get(key string) []byte // nil if the key is absent
-	Put(key string, value []byte)
-	Delete(key string) // does nothing if the key is absent
-	// Scan calls fn in ascending order for the keys that begin with prefix and are not below
-	// from, until fn returns false.
-	Scan(prefix, from string, fn func(key string, value []byte) bool)
-}
-
-// recordVersion is the basic format of each record, stored in its first byte.
-const recordVersion = 1
-
-// VersionError is the error for data whose format or type this build does not know.
-type VersionError struct {
-	What      string
-	Got, Want byte // Want is the newest known format
-}
-
-// Error implements error.
-func (e *VersionError) Error() string {
-	return fmt.Sprintf("%s has format %d, this farm knows up to %d: it was written by a newer farm", e.What, e.Got, e.Want)
-}
-
-// Limits of the state. Step refuses a command that exceeds one with the code Limit. It never
-// removes accepted work because of a limit.
-const (
-	MaxLive           = 1_000_000 // tasks of one queue that are not final
-	MaxLiveTotal      = 1_250_000 // tasks and changes of namespaces that are not final; see maxLive
-	MaxNamespaceQueue = 100_000   // tasks of one namespace that are not final
-	MaxNamespaces     = 1_000_000 // namespaces; see maxNamespaces
-	MaxItems          = 100_000   // items of one namespace
-	MaxItemKey        = 512       // bytes of an item's key
-	MaxChangeBytes    = 1 << 20   // bytes of the keys and values that one task puts, without values in chunks
-	MaxNamespaceBytes = 1 << 30   // bytes of the keys and values of a namespace, without its history
-	MaxWholeBytes     = 32 << 20  // bytes of the keys and values of a namespace that are not in chunks
-	MaxWorkers        = 6_000     // workers at the same time; see maxWorkers
-	MaxSlots          = 4_096     // slots of one worker
-	MaxJobs           = 10_000    // open jobs
-	MaxFinished       = 1_000_000 // finished tasks and jobs of one class, see retention_outcome.go
-	MaxFinishedBytes  = 4 << 30   // bytes of their records and large results
-	Retention         = 7 * 24 * 3600 * second
-	maxDelay          = 366 * 24 * 3600 * second // longest wait of a snoozed or blocked task
-	second            = int64(1e9)
-)
-
-// counters is the record "m".
-type counters struct {
-	Level     uint64 // feature level, see RaiseLevel
-	Clock     int64  // log time in unix nanoseconds, see calendar.go
-	Shift     int64  // nanoseconds from log time to calendar time
-	Order     uint64
-	Seq       uint64 // number of assignments so far
-	Epoch     uint64
-	Succeeded uint64 // total since the farm was founded, like Failed and Cancelled
-	Failed    uint64
-	Cancelled uint64
-}
 
 // State is the replicated state of a farm. It is not safe for concurrent use. The package documentation
 // lists its parts, and [TaskState] explains how tasks move through them.
 type State struct {
-	rec Records
-	counters
+	rec record.Records
+	record.Counters
 	cluster string
 	full    string // see Full
 	pause   farmPause
-	memory  memoryAccount
+	memory  active.MemoryAccount
 
-	blobs      blobStore
-	namespaces namespaceStore
-	access     accessControl
-	retention  retentionStore
-	ledgers    ledgers
+	blobs      blobs.Store
+	namespaces namespaces.Store
+	access     access.Control
+	retention  retention.Store
+	ledgers    receipts.Book
 
 	// Live tasks, and the places in which they wait.
-	tasks        taskTable
-	live         liveList // the same tasks by TaskRecord.Order
-	dependencies dependencies
-	delayed      delayedTasks
-	blocked      blockedTasks
-	deadlines    deadlineList
-	otherTimers  otherTimers
-	messages     messageList
+	tasks        active.TaskTable
+	live         active.LiveList // the same tasks by Task.Order
+	dependencies active.Dependencies
+	delayed      active.DelayedTasks
+	blocked      active.BlockedTasks
+	deadlines    active.DeadlineList
+	otherTimers  active.OtherTimers
+	messages     active.MessageList
 	placement    *placement.Placement
-	pulled       map[*NamespaceRecord]*TaskRecord // see deployment_turns.go
+	pulled       map[*record.Namespace]*record.Task // see deployment_calls.go
 
-	secondAttempts int // tasks with two attempts, see task_second.go
+	secondAttempts int // tasks with two attempts, see speculation.go
 
 	// Work that assignReady does before the command ends.
-	workerless []*NamespaceRecord // namespaces whose first task needs no worker
-	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
-	heldBack   []*TaskRecord      // transactions that are first in their lines, but that a limit holds back
-	extensible []*NamespaceRecord // namespaces whose series may get more transactions
-	cancelled  []*TaskRecord      // tasks that were revoked while they were being cancelled
-	stopping   []*Job             // jobs that may have to cancel tasks, see sweep
+	workerless []*record.Namespace // namespaces whose first task needs no worker
+	commits    []*record.Task      // tasks of the kind Commit that are first in their lines
+	heldBack   []*record.Task      // transactions that are first in their lines, but that a limit holds back
+	extensible []*record.Namespace // namespaces whose series may get more transactions
+	cancelled  []*record.Task      // tasks that were revoked while they were being cancelled
+	stopping   []*record.Job       // jobs that may have to cancel tasks, see sweep
 
-	// Work that can take several log entries, see portion.go.
-	entry   portionUse
-	pending pendingChanges
+	// Work that can take several log entries, see budget.go.
+	entry   record.PortionUse
+	pending active.PendingChanges
 
 	// Jobs.
-	jobs       jobTable
-	Pipelines  Pipelines
-	unfinished unfinishedTasks
-	removals   removalList
+	jobs       active.JobTable
+	Pipelines  active.Pipelines
+	unfinished active.UnfinishedTasks
+	removals   active.RemovalList
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
-	steps       stepStore
-	holders     draftHolders
-	footholds   footholds
-	cutter      roundCutter
-	latecomers  latecomers
-	gate        groupGate
-	workers     workerList
-	health      workerHealth
-	queues      queueList
-	schedules   scheduleList
-	deployments deploymentList
-	uniqueKeys  uniqueKeys
-	checkpoints checkpointList
+	steps       loops.Store
+	holders     loops.DraftHolders
+	footholds   loops.Footholds
+	cutter      loops.RoundCutter
+	latecomers  loops.Latecomers
+	gate        loops.GroupGate
+	workers     workers.List
+	health      workers.Health
+	queues      active.QueueList
+	schedules   active.ScheduleList
+	deployments active.DeploymentList
+	uniqueKeys  active.UniqueKeys
+	checkpoints blobs.CheckpointList
 
 	fullBackoffs bool // see KeepFullBackoffs
 
@@ -141,29 +91,20 @@ type State struct {
 	// between commands, unless a panic has interrupted that work.
 	DueTask string
 
-	effects      []Effect
+	effects      []record.Effect
 	effectsTaken int // number of effects that the last call of Effects has returned
 	encoder      taskEncoder
 
-	dirtyTasks []*TaskRecord
+	dirtyTasks []*record.Task
 }
 
-// moment is the part of the state that the methods of its parts and records read besides their own data.
-type moment struct {
-	level   uint64
-	now     int64 // log time
-	today   int64 // calendar time
-	cluster string
-	paused  bool // nothing expires, see pause.go
-}
-
-func (s *State) moment() moment {
-	return moment{level: s.Level, now: s.Clock, today: s.Today(), cluster: s.cluster, paused: s.pause.on}
+func (s *State) moment() record.Moment {
+	return record.Moment{Level: s.Level, Now: s.Clock, Today: s.Today(), Cluster: s.cluster, Paused: s.pause.on}
 }
 
 // Load builds the state from its records. Errors: *VersionError or wire.ErrCorrupt, wrapped
 // with the key of the record.
-func Load(rec Records) (*State, error) {
+func Load(rec record.Records) (*State, error) {
 	s := emptyState(rec)
 	var err error
 	each := func(prefix string, fn func([]byte) error) {
@@ -183,66 +124,66 @@ func Load(rec Records) (*State, error) {
 		}
 	}
 	s.placement.SetTime(s.Clock)
-	if err = s.pending.load(rec.Get(pendingKey)); err != nil {
-		return nil, fmt.Errorf("record %q: %w", pendingKey, err)
+	if err = s.pending.Load(rec.Get(active.PendingKey)); err != nil {
+		return nil, fmt.Errorf("record %q: %w", active.PendingKey, err)
 	}
 	if err = s.loadFull(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
 	}
-	if err = s.health.loadWorks(); err != nil {
-		return nil, fmt.Errorf("record %q: %w", asideWorksKey, err)
+	if err = s.health.LoadWorks(); err != nil {
+		return nil, fmt.Errorf("record %q: %w", workers.AsideWorksKey, err)
 	}
 	if s.cluster != "" && rec.Get(pagesMark) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")
 	}
-	if err = s.access.load(); err != nil {
+	if err = s.access.Load(); err != nil {
 		return nil, err
 	}
-	if err = s.retention.finished.load(); err != nil {
-		return nil, fmt.Errorf("record %q: %w", outcomesKey, err)
+	if err = s.retention.Finished.Load(); err != nil {
+		return nil, fmt.Errorf("record %q: %w", retention.OutcomesKey, err)
 	}
 	each(pauseKey, s.pause.load)
-	each(memoryKey, s.memory.load)
-	each(heirPrefix, s.access.tokens.handOvers.load)
-	each("T/", s.access.tokens.load)
-	s.access.tokens.findNextExpiry(s.Clock)
-	each("Q/", s.queues.loadQueue)
-	each("K/", s.queues.loadKey)
-	each(sharePrefix, s.queues.loadShare)
-	each("w/", s.workers.load)
-	each(standingPrefix, s.workers.loadOrder)
-	s.access.tokens.equip(s.workers.list)
-	each(unseenPrefix, s.workers.loadUnseen)
-	s.workers.loaded(s.Level)
-	each(doubtsPrefix, func(b []byte) error { return s.health.loadDoubts(b, &s.workers) })
-	each(streaksPrefix, func(b []byte) error { return s.health.loadStreaks(b, &s.workers) })
-	each("n/", s.namespaces.load)
-	each(droppedKey, s.namespaces.loadDropped)
-	each(trailPrefix, s.namespaces.loadTrail)
-	each(adoptionKey, s.steps.adoption.load)
-	each(openStepPrefix, s.steps.load)
-	each(stepTotalsKey, s.steps.loadTotals)
-	each(journalExpiryPrefix, s.steps.journals.loadExpiry)
+	each(active.MemoryKey, s.memory.Load)
+	each(access.HeirPrefix, s.access.Tokens.HandOvers.Load)
+	each("T/", s.access.Tokens.Load)
+	s.access.Tokens.FindNextExpiry(s.Clock)
+	each("Q/", s.queues.LoadQueue)
+	each("K/", s.queues.LoadKey)
+	each(sharePrefix, s.queues.LoadShare)
+	each("w/", s.workers.Load)
+	each(workers.StandingPrefix, s.workers.LoadOrder)
+	s.access.Tokens.Equip(s.workers.List)
+	each(workers.UnseenPrefix, s.workers.LoadUnseen)
+	s.workers.Loaded(s.Level)
+	each(workers.DoubtsPrefix, func(b []byte) error { return s.health.LoadDoubts(b, &s.workers) })
+	each(workers.StreaksPrefix, func(b []byte) error { return s.health.LoadStreaks(b, &s.workers) })
+	each("n/", s.namespaces.Load)
+	each(namespaces.DroppedKey, s.namespaces.LoadDropped)
+	each(record.TrailPrefix, s.namespaces.LoadTrail)
+	each(receipts.AdoptionKey, s.steps.Adoption.Load)
+	each(loops.OpenStepPrefix, s.steps.Load)
+	each(loops.StepTotalsKey, s.steps.LoadTotals)
+	each(loops.JournalExpiryPrefix, s.steps.Journals.LoadExpiry)
 	each("j/", s.loadJob)
-	each(linkPrefix, s.Pipelines.load)
-	each(removalPrefix, s.removals.load)
-	each("l/", s.blobs.chunks.load)
-	each(sparePrefix, s.blobs.files.loadSpare)
-	each(expiredKey, s.retention.expired.load)
-	each("k/", s.retention.kept.load)
-	each(shelfPrefix, s.retention.shelves.load)
-	each(checkpointPrefix, s.checkpoints.load)
-	each("s/", s.schedules.load)
-	each(deploymentPrefix, s.deployments.load)
+	each(active.LinkPrefix, s.Pipelines.Load)
+	each(removalPrefix, s.removals.Load)
+	each("l/", s.blobs.Chunks.Load)
+	each(blobs.SparePrefix, s.blobs.Files.LoadSpare)
+	each(retention.ExpiredKey, s.retention.Expired.Load)
+	each("k/", s.retention.Kept.Load)
+	each(record.ShelfPrefix, s.retention.Shelves.Load)
+	each(blobs.CheckpointPrefix, s.checkpoints.Load)
+	each("s/", s.schedules.Load)
+	each(record.DeploymentPrefix, s.deployments.Load)
 	each("o/", func(b []byte) error { return loadFinishedSpan(b, s.unfolded) })
-	for _, q := range []*eventQueue{&s.pending.ended, &s.pending.changed, &s.pending.cancelled, &s.pending.followed} {
-		each(q.prefix, q.load)
+	for _, q := range []*active.EventQueue{&s.pending.Ended, &s.pending.Changed, &s.pending.Cancelled, &s.pending.Followed} {
+		each(q.Prefix, q.Load)
 	}
-	var live []*TaskRecord
+	var live []*record.Task
 	each("q/", func(b []byte) error {
-		t, e := decodeTask(b)
+		t, e := record.DecodeTask(b)
 		if e == nil {
-			t.leaveRecord()
+			t.LeaveRecord()
 			live = append(live, t)
 		}
 		return e
@@ -260,217 +201,217 @@ func Load(rec Records) (*State, error) {
 }
 
 // loadLive puts the decoded live tasks into their places.
-func (s *State) loadLive(live []*TaskRecord) error {
-	slices.SortFunc(live, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
+func (s *State) loadLive(live []*record.Task) error {
+	slices.SortFunc(live, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
 	for _, t := range live {
-		if err := s.loadTask(t.in(s.rec)); err != nil {
+		if err := s.loadTask(t.In(s.rec)); err != nil {
 			return fmt.Errorf("record %q: %w", "q/"+t.ID, err)
 		}
 	}
 	s.loadCandidates(live)
 	s.loadTurns()
-	s.footholds.loaded()
-	s.namespaces.countLines()
-	s.namespaces.adaptLarge(s.Level)
+	s.footholds.Loaded()
+	s.namespaces.CountLines()
+	s.namespaces.AdaptLarge(s.Level)
 	s.placement.Loaded()
-	if s.Level >= exactPlacement {
+	if s.Level >= since.ExactPlacement {
 		s.placement.SetExact()
 	}
 	s.loadFolding()
-	s.memory.backlogs.byDeployment = s.Level >= ownStocks
+	s.memory.Backlogs.ByDeployment = s.Level >= since.OwnStocks
 	for _, t := range live {
-		s.memory.count(t)
-		s.memory.waits.add(t)
+		s.memory.Count(t)
+		s.memory.Waits.Add(t)
 	}
 	return nil
 }
 
 // emptyState returns a state that has loaded none of its records.
-func emptyState(rec Records) *State {
+func emptyState(rec record.Records) *State {
 	p := placement.New(queueRecords{rec})
-	blobs := newBlobStore(rec)
+	store := blobs.NewBlobStore(rec)
 	s := &State{
 		rec:          rec,
-		pending:      newPendingChanges(rec),
-		uniqueKeys:   uniqueKeys{rec: rec},
-		blobs:        blobs,
-		namespaces:   newNamespaceStore(rec, blobs.chunks),
-		access:       newAccessControl(rec),
-		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
-		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
-		deployments:  deploymentList{rec: rec},
-		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}, members: map[string]*stepRecord{}, partsIn: map[string]int{}},
-		latecomers:   newLatecomers(),
-		otherTimers:  otherTimers{},
-		messages:     messageList{},
-		dependencies: newDependencies(),
-		blocked:      newBlockedTasks(),
-		unfinished:   unfinishedTasks{rec},
-		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
-		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}, streaks: map[*Worker][]*streak{}},
-		queues:       queueList{p},
+		pending:      active.NewPendingChanges(rec),
+		uniqueKeys:   active.UniqueKeys{Rec: rec},
+		blobs:        store,
+		namespaces:   namespaces.NewNamespaceStore(rec, store.Chunks),
+		access:       access.NewAccessControl(rec),
+		checkpoints:  blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
+		schedules:    active.ScheduleList{Rec: rec, ByName: map[string]*record.Schedule{}},
+		deployments:  active.DeploymentList{Rec: rec},
+		steps:        loops.Store{Rec: rec, Open: map[string]*loops.Step{}, Members: map[string]*loops.Step{}, PartsIn: map[string]int{}},
+		latecomers:   loops.NewLatecomers(),
+		otherTimers:  active.OtherTimers{},
+		messages:     active.MessageList{},
+		dependencies: active.NewDependencies(),
+		blocked:      active.NewBlockedTasks(),
+		unfinished:   active.UnfinishedTasks{Rec: rec},
+		workers:      workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
+		health:       workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.Doubt{}, Streaks: map[*record.Worker][]*workers.Streak{}},
+		queues:       active.QueueList{Placement: p},
 		placement:    p,
-		pulled:       map[*NamespaceRecord]*TaskRecord{},
-		tasks:        taskTable{rec: rec, byID: map[string]*TaskRecord{}},
-		live:         liveList{folds: map[string]int{}, descendants: map[string]int{}, byAuthor: map[string]int{}},
-		jobs:         jobTable{rec: rec, open: map[string]*Job{}},
+		pulled:       map[*record.Namespace]*record.Task{},
+		tasks:        active.TaskTable{Rec: rec, ByID: map[string]*record.Task{}},
+		live:         active.LiveList{Folds: map[string]int{}, Descendants: map[string]int{}, ByAuthor: map[string]int{}},
+		jobs:         active.JobTable{Rec: rec, Open: map[string]*record.Job{}},
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
 	}
-	s.health.machines = machines{workers: &s.workers, level: &s.Level, marks: map[uint64][]placement.Mark{}}
-	s.checkpoints.files = &s.blobs.files
-	s.steps.journals = journalStore{rec: rec, files: &s.blobs.files}
-	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
-	s.Pipelines = Pipelines{rec: rec, tasks: s.tasks, jobs: &s.jobs, holds: map[string]int{}}
-	live := liveWork{tasks: s.tasks, jobs: &s.jobs, pipelines: &s.Pipelines, unfolded: s.unfolded, folds: s.live.folds,
-		descendants: s.live.descendants, dependents: s.dependencies.count}
-	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
-	s.retention.steps, s.retention.deployments = &s.steps, &s.deployments
-	s.steps.steered = map[string]*stepRecord{}
-	s.gate = groupGate{steps: &s.steps, namespaces: &s.namespaces, latecomers: &s.latecomers, blocked: &s.blocked, live: &s.live}
-	s.holders = draftHolders{steps: &s.steps, workers: &s.workers, namespaces: &s.namespaces, tasks: s.tasks, full: &s.full}
-	s.footholds = footholds{draftHolders: &s.holders, placement: p, tokens: &s.access.tokens, health: &s.health,
-		deployments: &s.deployments, counters: &s.counters}
-	s.cutter = roundCutter{draftHolders: &s.holders, live: &s.live, checkpoints: &s.checkpoints, counters: &s.counters}
-	s.ledgers = ledgers{Store: ledger.NewStore(rec), rec: rec, tasks: s.tasks, steps: &s.steps, retention: &s.retention, namespaces: &s.namespaces,
-		live: &s.live, deployments: &s.deployments, memory: &s.memory, gate: &s.gate, counters: &s.counters}
-	s.Level = FirstLevel
+	s.health.Machines = workers.Machines{Workers: &s.workers, Level: &s.Level, Marks: map[uint64][]placement.Mark{}}
+	s.checkpoints.Files = &s.blobs.Files
+	s.steps.Journals = loops.JournalStore{Rec: rec, Files: &s.blobs.Files}
+	s.memory.Backlogs.ByKey = map[record.OwnerKey]*record.BacklogOwner{}
+	s.Pipelines = active.Pipelines{Rec: rec, Tasks: s.tasks, Jobs: &s.jobs, Holds: map[string]int{}}
+	live := active.LiveWork{Tasks: s.tasks, Jobs: &s.jobs, Pipelines: &s.Pipelines, Unfolded: s.unfolded, Folds: s.live.Folds,
+		Descendants: s.live.Descendants, Dependents: s.dependencies.Count}
+	s.retention = retention.NewRetentionStore(rec, live, &s.blobs, &s.checkpoints)
+	s.retention.Steps, s.retention.Deployments = &s.steps, &s.deployments
+	s.steps.Steered = map[string]*loops.Step{}
+	s.gate = loops.GroupGate{Steps: &s.steps, Namespaces: &s.namespaces, Latecomers: &s.latecomers, Blocked: &s.blocked, Live: &s.live}
+	s.holders = loops.DraftHolders{Steps: &s.steps, Workers: &s.workers, Namespaces: &s.namespaces, Tasks: s.tasks, Full: &s.full}
+	s.footholds = loops.Footholds{DraftHolders: &s.holders, Placement: p, Tokens: &s.access.Tokens, Health: &s.health,
+		Deployments: &s.deployments, Counters: &s.Counters}
+	s.cutter = loops.RoundCutter{DraftHolders: &s.holders, Live: &s.live, Checkpoints: &s.checkpoints, Counters: &s.Counters}
+	s.ledgers = receipts.Book{Store: ledger.NewStore(rec), Rec: rec, Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
+		Live: &s.live, Deployments: &s.deployments, Account: &s.memory, Gate: &s.gate, Counters: &s.Counters}
+	s.Level = record.FirstLevel
 	return s
 }
 
 // loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the first entries of the shelves.
 func (s *State) loadTotals() (err error) {
-	if err := s.retention.shelves.loaded(); err != nil {
+	if err := s.retention.Shelves.Loaded(); err != nil {
 		return err
 	}
-	if err := s.retention.parked.load(); err != nil {
+	if err := s.retention.Parked.Load(); err != nil {
 		return fmt.Errorf("record \"P\": %w", err)
 	}
-	if err := s.uniqueKeys.load(); err != nil {
+	if err := s.uniqueKeys.Load(); err != nil {
 		return fmt.Errorf("record \"U\": %w", err)
 	}
-	if s.blobs.files.bytes, err = readNumber(s.rec.Get(fileBytesKey)); err != nil {
-		return fmt.Errorf("record %q: %w", fileBytesKey, err)
+	if s.blobs.Files.Bytes, err = blobs.ReadNumber(s.rec.Get(blobs.FileBytesKey)); err != nil {
+		return fmt.Errorf("record %q: %w", blobs.FileBytesKey, err)
 	}
-	if s.blobs.files.defaultBytes, err = readNumber(s.rec.Get(defaultBytesKey)); err != nil {
-		return fmt.Errorf("record %q: %w", defaultBytesKey, err)
+	if s.blobs.Files.DefaultBytes, err = blobs.ReadNumber(s.rec.Get(blobs.DefaultBytesKey)); err != nil {
+		return fmt.Errorf("record %q: %w", blobs.DefaultBytesKey, err)
 	}
 	return nil
 }
 
-func (s *State) loadTask(t *TaskRecord) error {
-	if s.steps.of(t) != nil {
-		s.steps.count(t, 1)
-	} else if t.link() != nil {
-		return fmt.Errorf("belongs to unknown step %q", t.link().id)
+func (s *State) loadTask(t *record.Task) error {
+	if s.steps.Of(t) != nil {
+		s.steps.Count(t, 1)
+	} else if t.Link() != nil {
+		return fmt.Errorf("belongs to unknown step %q", t.Link().ID)
 	}
-	t.stored = true
-	s.tasks.byID[t.ID] = t
-	s.live.add(t)
-	s.dependencies.add(t, 1)
-	s.otherTimers.add(t)
+	t.Stored = true
+	s.tasks.ByID[t.ID] = t
+	s.live.Add(t)
+	s.dependencies.Add(t, 1)
+	s.otherTimers.Add(t)
 	s.beginCall(t)
 	s.joinPlacement(t)
-	n := s.namespaces.get(t.Home())
-	if t.State == Running {
-		w := s.workers.get(t.Worker)
+	n := s.namespaces.Get(t.Home())
+	if t.State == record.Running {
+		w := s.workers.Get(t.Worker)
 		if w == nil || w.Incarnation != t.Incarnation {
 			return fmt.Errorf("runs on unknown worker %q", t.Worker)
 		}
-		shared := n != nil && n.running > 0
+		shared := n != nil && n.Running > 0
 		if t.InAdvance() { // earlier transactions of its series are already in the lines
-			first := s.Head(t.Options.imports()[0].Name)
-			shared = first != nil && first.State == Running
+			first := s.Head(t.Options.Imports()[0].Name)
+			shared = first != nil && first.State == record.Running
 		}
-		s.placement.LoadBooking(s.workers.attach(t, w, shared, s.Level))
+		s.placement.LoadBooking(s.workers.Attach(t, w, shared, s.Level))
 		if n != nil {
-			n.running++
+			n.Running++
 		}
 		if err := s.loadSecond(t); err != nil {
 			return err
 		}
 	}
-	s.deadlines.add(t)
+	s.deadlines.Add(t)
 	switch {
 	case t.Home() != "" && n == nil:
 		return fmt.Errorf("belongs to unknown namespace %q", t.Namespace)
 	case t.Blocked():
-		s.blocked.add(t)
+		s.blocked.Add(t)
 		if t.NotBefore > s.due() {
-			s.delayed.add(t)
+			s.delayed.Add(t)
 		}
-	case t.isWithheld():
-		s.withhold(s.steps.of(t), t)
-	case t.isLatecomer():
-		t.awaiting = true
-		s.namespaces.countAwaiting(t, 1)
-		s.latecomers.add(t)
-		s.steps.countLatePart(t, 1)
+	case t.IsWithheld():
+		s.withhold(s.steps.Of(t), t)
+	case t.IsLatecomer():
+		t.Awaiting = true
+		s.namespaces.CountAwaiting(t, 1)
+		s.latecomers.Add(t)
+		s.steps.CountLatePart(t, 1)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
-	case t.NotBefore > s.due() && (n == nil || !t.inBackoff(s.due())):
+	case t.NotBefore > s.due() && (n == nil || !t.InBackoff(s.due())):
 		s.delay(t)
 	case t.IsTransaction():
 		return s.loadPlaces(t)
-	case n == nil && t.State == Queued:
+	case n == nil && t.State == record.Queued:
 		s.addCandidate(t)
 	case n != nil:
-		n.insert(t)
+		n.Insert(t)
 	}
 	return nil
 }
 
 // loadPlaces adds a transaction to its lines while the state is loaded.
-func (s *State) loadPlaces(t *TaskRecord) error {
-	t.stranded = t.strands(s.Level)
-	if t.stranded {
+func (s *State) loadPlaces(t *record.Task) error {
+	t.Stranded = t.Strands(s.Level)
+	if t.Stranded {
 		return nil
 	}
-	for _, name := range t.placeNames() {
-		n := s.namespaces.get(name)
+	for _, name := range t.PlaceNames() {
+		n := s.namespaces.Get(name)
 		if n == nil {
 			return fmt.Errorf("has a place in unknown namespace %q", name)
 		}
-		n.insert(t)
-		t.places = append(t.places, n)
+		n.Insert(t)
+		t.Places = append(t.Places, n)
 	}
-	if t.State == Queued && t.standing().claims() {
-		s.placement.Claim(&t.placing)
+	if t.State == record.Queued && t.Standing().Claims() {
+		s.placement.Claim(&t.Placing)
 	}
-	if len(t.places) == 0 {
+	if len(t.Places) == 0 {
 		s.enqueueIfFirst(t)
 	}
 	return nil
 }
 
 // loadCandidates queues the first tasks of the lines, once these are complete.
-func (s *State) loadCandidates(live []*TaskRecord) {
+func (s *State) loadCandidates(live []*record.Task) {
 	for _, t := range live {
-		isFirst := t.State == Queued && len(t.places) > 0 && t.behindIn() == nil
+		isFirst := t.State == record.Queued && len(t.Places) > 0 && t.BehindIn() == nil
 		switch {
-		case isFirst && s.Level >= portions && t.needsClaim(s.Level): // only a log entry may change it
-			s.pending.turns = append(s.pending.turns, t)
+		case isFirst && s.Level >= since.Portions && t.NeedsClaim(s.Level): // only a log entry may change it
+			s.pending.Turns = append(s.pending.Turns, t)
 		case isFirst:
 			s.enqueueIfFirst(t)
-		case t.State == Queued && s.Head(t.Home()) == t:
-			s.enqueueNamespace(s.namespaces.get(t.Namespace))
+		case t.State == record.Queued && s.Head(t.Home()) == t:
+			s.enqueueNamespace(s.namespaces.Get(t.Namespace))
 		case s.Head(t.Home()) == t:
-			s.updatePulled(s.namespaces.get(t.Namespace))
+			s.updatePulled(s.namespaces.Get(t.Namespace))
 		}
 	}
 }
 
 // numbers returns the numbers in the record "m", in their order.
 func (s *State) numbers() []*uint64 {
-	c, f := &s.counters, &s.retention.finished
-	return []*uint64{&c.Level, &c.Order, &c.Seq, &c.Epoch, &f.first, &f.next, &f.bytes, &c.Succeeded, &c.Failed, &c.Cancelled}
+	c, f := &s.Counters, &s.retention.Finished
+	return []*uint64{&c.Level, &c.Order, &c.Seq, &c.Epoch, &f.First, &f.Next, &f.Bytes, &c.Succeeded, &c.Failed, &c.Cancelled}
 }
 
 // shiftedVersion is the format of the record "m" if the calendar differs from log time.
 const shiftedVersion = 2
 
 func (s *State) encodeCounters() []byte {
-	b := []byte{recordVersion}
+	b := []byte{record.RecordVersion}
 	if s.Shift != 0 {
 		b = wire.AppendInt([]byte{shiftedVersion}, s.Shift)
 	}
@@ -482,22 +423,22 @@ func (s *State) encodeCounters() []byte {
 }
 
 func (s *State) decodeCounters(b []byte) error {
-	c := &s.counters
+	c := &s.Counters
 	r := wire.NewReader(b)
 	switch v := r.Byte(); v {
-	case recordVersion:
+	case record.RecordVersion:
 	case shiftedVersion:
 		c.Shift = r.Int()
 	default:
-		return &VersionError{"state record", v, shiftedVersion}
+		return &record.VersionError{What: "state record", Got: v, Want: shiftedVersion}
 	}
 	c.Clock = r.Int()
 	for _, n := range s.numbers() {
 		*n = r.Uint()
 	}
 	s.cluster = r.String()
-	if c.Level > NewestLevel {
-		return levelError(c.Level)
+	if c.Level > record.NewestLevel {
+		return record.LevelError(c.Level)
 	}
 	return r.Done()
 }
@@ -506,44 +447,104 @@ func (s *State) decodeCounters(b []byte) error {
 // depend on how often Settle is called.
 func (s *State) Settle() {
 	for _, t := range s.dirtyTasks {
-		t.dirty = false
+		t.Dirty = false
 		if !t.State.Final() {
 			s.rec.Put("q/"+t.ID, s.encoder.record(t))
-			t.stored = true
+			t.Stored = true
 		}
 	}
-	s.namespaces.settle()
-	s.workers.settle()
-	s.steps.settle()
+	s.namespaces.Settle()
+	s.workers.Settle()
+	s.steps.Settle()
 	s.ledgers.Settle()
-	for _, j := range s.jobs.dirty {
-		j.dirty = false
+	for _, j := range s.jobs.Dirty {
+		j.Dirty = false
 		if j.Finished == 0 {
-			s.rec.Put("j/"+j.ID, j.append(nil))
-			j.stored = true
+			s.rec.Put("j/"+j.ID, j.Append(nil))
+			j.Stored = true
 		}
 	}
 	s.placement.Settle()
-	s.retention.settle()
-	s.pending.settle()
-	s.dirtyTasks, s.jobs.dirty = emptied(s.dirtyTasks), emptied(s.jobs.dirty)
+	s.retention.Settle()
+	s.pending.Settle()
+	s.dirtyTasks, s.jobs.Dirty = active.Emptied(s.dirtyTasks), active.Emptied(s.jobs.Dirty)
 	s.rec.Put("m", s.encodeCounters())
 }
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + len(s.steps.dirty) + len(s.namespaces.dirty) + len(s.jobs.dirty) + len(s.workers.dirty) +
-		len(s.retention.shelves.dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
+	return len(s.dirtyTasks) + len(s.steps.Dirty) + len(s.namespaces.Dirty) + len(s.jobs.Dirty) + len(s.workers.Dirty) +
+		len(s.retention.Shelves.Dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
 }
 
 // touch marks a live task that the current command changes.
-func (s *State) touch(t *TaskRecord) {
-	if !t.changed {
-		t.changed = true
-		s.memory.changed = append(s.memory.changed, t)
+func (s *State) touch(t *record.Task) {
+	if !t.Changed {
+		t.Changed = true
+		s.memory.Changed = append(s.memory.Changed, t)
 	}
-	if !t.dirty {
-		t.dirty = true
+	if !t.Dirty {
+		t.Dirty = true
 		s.dirtyTasks = append(s.dirtyTasks, t)
 	}
+}
+
+func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
+	if c.Level <= s.Level {
+		return record.Result{Code: record.Duplicate}
+	}
+	before := s.Level
+	s.Level = c.Level
+	s.endEarlyCancellations()
+	if before < since.FairTokens && s.Level >= since.FairTokens {
+		s.beginTurns()
+	}
+	reaches := func(level uint64) bool { return before < level && s.Level >= level }
+	if reaches(since.ServedCallers) || reaches(since.RevisedShares) || reaches(since.CommonTurns) {
+		s.beginSides()
+	}
+	if before < since.OwnStocks && s.Level >= since.OwnStocks {
+		s.memory.Backlogs.SplitByDeployment(s.live.Where((*record.Task).CallsMethod))
+	}
+	if before < since.RetentionByOutcome && s.Level >= since.RetentionByOutcome {
+		s.retention.BeginOutcomes()
+	}
+	if before < since.SkippedWaves && s.Level >= since.SkippedWaves {
+		for _, x := range s.steps.Loops { // one may stand still before an empty wave
+			s.steps.Changed(x, x.Active)
+		}
+	}
+	if reaches(since.GenuineParts) {
+		s.steps.WakeWithholding(s.Clock)
+	}
+	for _, w := range s.workers.List {
+		w.FindSuspect(s.Level)
+	}
+	if s.Level >= since.ExactPlacement {
+		s.placement.SetExact()
+	}
+	s.workers.MayBind = true
+	s.namespaces.AdaptLarge(s.Level)
+	if s.Level >= since.ClientFolders {
+		s.workers.SeekFolders(s.Level)
+	}
+	if before < since.OwnAllocations && s.Level >= since.OwnAllocations {
+		s.placement.ShareAllocations()
+		s.placement.UpdateServed()
+	}
+	for _, w := range s.workers.List {
+		s.health.MarkMachine(w.Host)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// pagesMark is the key of the record that marks a farm whose list is in pages.
+const pagesMark = "F"
+
+// parkedMark is the key of the record that marks a farm that counts parked tasks.
+const parkedMark = "P"
+
+// ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the log time.
+func (s *State) ExpiredFailures(now int64) []record.ExpiredFailures {
+	return s.retention.Expired.Current(max(now, s.Clock))
 }

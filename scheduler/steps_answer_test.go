@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // askingLoop is a bank with the loop l of one round, in which acct-1 asks acct-2.
@@ -12,23 +15,23 @@ type askingLoop struct {
 	request string
 }
 
-func payingLoop(retries uint32, resume bool) *OpenStep {
+func payingLoop(retries uint32, resume bool) *record.OpenStep {
 	task := methodCall("", "", "A.Pay", "")
 	task.Retries = retries
-	return &OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: 1, Resume: resume, Task: task}
+	return &record.OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: 1, Resume: resume, Task: task}
 }
 
 // newAskingLoop returns a loop whose request runs. own is the number of retries that its sender asks for.
-func newAskingLoop(t *testing.T, level uint64, loop *OpenStep, own uint32) askingLoop {
+func newAskingLoop(t *testing.T, level uint64, loop *record.OpenStep, own uint32) askingLoop {
 	s := newBank(t)
-	s.want(OK, "", &RaiseLevel{level})
+	s.want(record.OK, "", &record.RaiseLevel{Level: level})
 	has := append(slices.Clone(runsEverything), "level:10", "level:9")
 	slices.Sort(has)
-	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: has})
-	s.want(OK, s.ci, loop)
+	s.want(record.OK, "", &record.WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: has})
+	s.want(record.OK, s.ci, loop)
 	part := s.state.Head("acct-1").ID
-	c := Complete{Status: Success}
-	c.ask(part+"/1", "acct-1", "acct-2").Retries = own
+	c := record.Complete{Status: record.Success}
+	ask(&c, part+"/1", "acct-1", "acct-2").Retries = own
 	s.report(part, c)
 	return askingLoop{bank: s, request: part + "/1"}
 }
@@ -37,8 +40,8 @@ func newAskingLoop(t *testing.T, level uint64, loop *OpenStep, own uint32) askin
 func (s *bank) wantAttempts(id, cause string, want int) {
 	s.t.Helper()
 	got := 0
-	for ; s.state.Task(id).State == Running; got++ {
-		s.report(id, Complete{Status: Failure, Cause: cause})
+	for ; s.state.Task(id).State == record.Running; got++ {
+		s.report(id, record.Complete{Status: record.Failure, Cause: cause})
 	}
 	if got != want {
 		s.t.Fatalf("level %d: task %s has %d attempts that end with %q, want %d", s.state.Level, id, got, cause, want)
@@ -48,8 +51,8 @@ func (s *bank) wantAttempts(id, cause string, want int) {
 // wantReply checks that the loop succeeds with the reply.
 func (s askingLoop) wantReply() {
 	s.t.Helper()
-	s.report(s.request+"r", Complete{Status: Success})
-	if x := s.state.StepInfo("l", nil); x.State != Succeeded {
+	s.report(s.request+"r", record.Complete{Status: record.Success})
+	if x := s.state.StepInfo("l", nil); x.State != record.Succeeded {
 		s.t.Errorf("after the reply, the loop is %v", x.State)
 	}
 }
@@ -58,7 +61,7 @@ func TestAnswerUsesNoLentRetry(t *testing.T) {
 	for _, c := range []struct {
 		cause       string
 		own         uint32
-		before, now int // attempts below the level singleAnswers, and from it on
+		before, now int // attempts below the level SingleAnswers, and from it on
 	}{
 		{cause: declined, before: 5, now: 1},
 		{cause: panicked, before: 5, now: 5},
@@ -67,7 +70,7 @@ func TestAnswerUsesNoLentRetry(t *testing.T) {
 		{cause: declined, own: 4, before: 5, now: 5},
 		{cause: panicked, own: 2, before: 3, now: 3},
 	} {
-		for level, want := range map[uint64]int{singleAnswers - 1: c.before, singleAnswers: c.now} {
+		for level, want := range map[uint64]int{since.SingleAnswers - 1: c.before, since.SingleAnswers: c.now} {
 			t.Run(fmt.Sprint(c.cause, " with ", c.own, " own retries at level ", level), func(t *testing.T) {
 				s := newAskingLoop(t, level, payingLoop(4, false), c.own)
 				s.wantAttempts(s.request, c.cause, want)
@@ -80,28 +83,28 @@ func TestAnswerUsesNoLentRetry(t *testing.T) {
 }
 
 func TestAnswerAfterAPanicEndsTheRequest(t *testing.T) {
-	s := newAskingLoop(t, singleAnswers, payingLoop(4, false), 0)
-	s.report(s.request, Complete{Status: Failure, Cause: panicked})
+	s := newAskingLoop(t, since.SingleAnswers, payingLoop(4, false), 0)
+	s.report(s.request, record.Complete{Status: record.Failure, Cause: panicked})
 	s.wantAttempts(s.request, declined, 1)
 	s.wantReply()
 }
 
 // Nobody receives the error of a part, a reply or a plain message, so it is no answer.
 func TestErrorsOfOtherTasksUseLentRetries(t *testing.T) {
-	s := newAskingLoop(t, singleAnswers, payingLoop(4, false), 0)
+	s := newAskingLoop(t, since.SingleAnswers, payingLoop(4, false), 0)
 	message := methodCall(s.request+"/1", "acct-3", "A.Tick", "")
-	s.report(s.request, Complete{Status: Success, Submits: []*Submit{message}})
+	s.report(s.request, record.Complete{Status: record.Success, Submits: []*record.Submit{message}})
 	s.wantAttempts(s.request+"r", declined, 5)
 	s.wantAttempts(message.ID, declined, 5)
 }
 
 func TestAnswerUsesNoRetryOfARepair(t *testing.T) {
-	resume := func(s askingLoop) { s.want(OK, s.ci, payingLoop(4, true)) }
+	resume := func(s askingLoop) { s.want(record.OK, s.ci, payingLoop(4, true)) }
 	retryLoop := func(s askingLoop) {
 		c, _ := s.state.RetryOfLoop("l", s.ci)
-		s.want(OK, s.ci, c)
+		s.want(record.OK, s.ci, c)
 	}
-	retryRequest := func(s askingLoop) { s.want(OK, s.ci, &Retry{ID: s.request}) }
+	retryRequest := func(s askingLoop) { s.want(record.OK, s.ci, &record.Retry{ID: s.request}) }
 	for name, c := range map[string]struct {
 		lent, own uint32
 		repair    func(askingLoop)
@@ -113,10 +116,10 @@ func TestAnswerUsesNoRetryOfARepair(t *testing.T) {
 		"the same with its own":   {lent: 4, own: 1, repair: retryLoop},
 		"a retry of that request": {lent: 4, repair: retryRequest},
 	} {
-		for level, answers := range map[uint64]int{singleAnswers - 1: 5, singleAnswers: int(c.own) + 1} {
+		for level, answers := range map[uint64]int{since.SingleAnswers - 1: 5, since.SingleAnswers: int(c.own) + 1} {
 			t.Run(fmt.Sprint(name, " at level ", level), func(t *testing.T) {
 				s := newAskingLoop(t, level, payingLoop(c.lent, false), c.own)
-				s.report(s.request, Complete{Status: Permanent, Cause: panicked})
+				s.report(s.request, record.Complete{Status: record.Permanent, Cause: panicked})
 				c.repair(s)
 				s.wantAttempts(s.request, panicked, 5)
 				c.repair(s)
@@ -129,10 +132,10 @@ func TestAnswerUsesNoRetryOfARepair(t *testing.T) {
 
 func TestRequestKeepsTheRetriesOfItsLevel(t *testing.T) {
 	for lent, want := range map[uint32]int{0: 1, 2: 3} {
-		s := newAskingLoop(t, singleAnswers-1, payingLoop(lent, false), 0)
-		s.report(s.request, Complete{Status: Permanent, Cause: panicked})
-		s.want(OK, "", &RaiseLevel{singleAnswers})
-		s.want(OK, s.ci, payingLoop(4, true))
+		s := newAskingLoop(t, since.SingleAnswers-1, payingLoop(lent, false), 0)
+		s.report(s.request, record.Complete{Status: record.Permanent, Cause: panicked})
+		s.want(record.OK, "", &record.RaiseLevel{Level: since.SingleAnswers})
+		s.want(record.OK, s.ci, payingLoop(4, true))
 		s.wantAttempts(s.request, declined, want)
 	}
 }
@@ -141,16 +144,16 @@ func TestRequestKeepsTheRetriesOfItsLevel(t *testing.T) {
 // The loop stores before such a message runs, so an answer drops no stretch.
 func TestAnswerInALoopWithStretches(t *testing.T) {
 	loop := payingLoop(4, false)
-	loop.StoreEvery = 60 * second
-	s := newAskingLoop(t, singleAnswers, loop, 0)
+	loop.StoreEvery = 60 * record.Second
+	s := newAskingLoop(t, since.SingleAnswers, loop, 0)
 	part := s.request[:len(s.request)-len("/1")]
-	if code, _ := s.state.Task(part).Refusal(); code != Invalid {
+	if code, _ := s.state.Task(part).Refusal(); code != record.Invalid {
 		t.Fatalf("the request of a member is refused with %v", code)
 	}
-	s.want(OK, s.ci, &Retry{ID: part})
-	s.report(part, Complete{Status: Success, Submits: []*Submit{methodCall(part+"/2", "acct-2", "A.Tick", "")}})
-	c := Complete{Status: Success}
-	s.request = c.ask(part+"/2/1", "acct-2", "acct-3").ID
+	s.want(record.OK, s.ci, &record.Retry{ID: part})
+	s.report(part, record.Complete{Status: record.Success, Submits: []*record.Submit{methodCall(part+"/2", "acct-2", "A.Tick", "")}})
+	c := record.Complete{Status: record.Success}
+	s.request = ask(&c, part+"/2/1", "acct-2", "acct-3").ID
 	s.report(part+"/2", c)
 	s.wantAttempts(s.request, declined, 1)
 	s.wantReply()

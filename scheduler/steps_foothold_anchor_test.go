@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func forEachStretch(t *testing.T, test func(*testing.T, simulation)) {
@@ -17,7 +20,7 @@ func forEachStretch(t *testing.T, test func(*testing.T, simulation)) {
 
 func (f *sharedFarm) wantStored(rounds uint64) {
 	f.t.Helper()
-	if done := f.state.steps.open["l"].done; done < rounds {
+	if done := f.state.steps.Open["l"].Done; done < rounds {
 		f.t.Errorf("the loop has stored %d rounds, want at least %d", done, rounds)
 	}
 	f.wantNoLoss()
@@ -28,8 +31,8 @@ func TestUrgentJobWaitsForTheStore(t *testing.T) {
 	allCPUs := resources.Amounts{CPUs: 4}
 	for name, c := range map[string]struct {
 		slots        []uint32
-		loop, inputs *TaskOptions
-		queue        *SetQueue
+		loop, inputs *record.TaskOptions
+		queue        *record.SetQueue
 		running      int
 	}{
 		"one slot":       {slots: []uint32{1}, running: 1},
@@ -38,27 +41,27 @@ func TestUrgentJobWaitsForTheStore(t *testing.T) {
 		"whole workers":  {slots: []uint32{4, 4}, inputs: optionsFor(allCPUs), running: 2},
 		"the only GPU":   {slots: []uint32{4}, loop: optionsFor(oneGPU), inputs: optionsFor(oneGPU), running: 1},
 		"the loop's CPU": {slots: []uint32{4}, loop: optionsFor(allCPUs), running: 4},
-		"a loop under a limit": {slots: []uint32{4}, loop: &TaskOptions{Queue: "sim"},
-			queue: &SetQueue{Name: "sim", Concurrency: new(uint32(2))}, running: 4},
-		"the same limit": {slots: []uint32{4}, loop: &TaskOptions{Queue: "sim"}, inputs: &TaskOptions{Queue: "sim"},
-			queue: &SetQueue{Name: "sim", Concurrency: new(uint32(2))}, running: 2},
-		"a loop at a rate": {slots: []uint32{2}, loop: &TaskOptions{Queue: "sim"},
-			queue: &SetQueue{Name: "sim", Rate: &Rate{Count: 40, Period: second, Burst: 1}}, running: 2},
+		"a loop under a limit": {slots: []uint32{4}, loop: &record.TaskOptions{Queue: "sim"},
+			queue: &record.SetQueue{Name: "sim", Concurrency: new(uint32(2))}, running: 4},
+		"the same limit": {slots: []uint32{4}, loop: &record.TaskOptions{Queue: "sim"}, inputs: &record.TaskOptions{Queue: "sim"},
+			queue: &record.SetQueue{Name: "sim", Concurrency: new(uint32(2))}, running: 2},
+		"a loop at a rate": {slots: []uint32{2}, loop: &record.TaskOptions{Queue: "sim"},
+			queue: &record.SetQueue{Name: "sim", Rate: &record.Rate{Count: 40, Period: record.Second, Burst: 1}}, running: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEachStretch(t, func(t *testing.T, x simulation) {
 				for _, reloads := range []bool{false, true} {
-					f := newSharedFarm(t, firmAnchors, c.slots...)
+					f := newSharedFarm(t, since.FirmAnchors, c.slots...)
 					if c.queue != nil {
 						f.do(c.queue)
 					}
 					f.hasRing, x.options = true, c.loop
 					f.openLoop("l", x, 0)
-					f.run(2 * second)
-					finished := f.roundOf(f.state.steps.open["l"]) - 1
+					f.run(2 * record.Second)
+					finished := f.roundOf(f.state.steps.Open["l"]) - 1
 					f.reloads = reloads
 					f.openMap(8, hour, 5, c.inputs)
-					f.run(3 * second / 2)
+					f.run(3 * record.Second / 2)
 					f.wantStored(max(finished, 3))
 					f.wantRunning("map", c.running)
 				}
@@ -70,12 +73,12 @@ func TestUrgentJobWaitsForTheStore(t *testing.T) {
 // The job's inputs are fewer than the workers would get in advance, so they must not hide there from the review.
 func TestUrgentJobBesideShortParts(t *testing.T) {
 	forEachStretch(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, firmAnchors, 2)
+		f := newSharedFarm(t, since.FirmAnchors, 2)
 		f.openLoop("l", x, 0)
 		f.takes["l"] = 2 * millisecond
-		f.run(second / 2)
+		f.run(record.Second / 2)
 		f.openMap(4, hour, 5, nil)
-		f.run(second / 2)
+		f.run(record.Second / 2)
 		f.wantStored(100)
 		f.wantRunning("map", 2)
 	})
@@ -83,12 +86,12 @@ func TestUrgentJobBesideShortParts(t *testing.T) {
 
 func TestUrgentLoopWaitsForTheStore(t *testing.T) {
 	forEachStretch(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, firmAnchors, 2)
+		f := newSharedFarm(t, since.FirmAnchors, 2)
 		f.openLoop("l", x, 0)
-		f.run(2 * second)
+		f.run(2 * record.Second)
 		f.openLoop("urgent", x, 1)
 		f.takes["urgent"] = hour
-		f.run(second)
+		f.run(record.Second)
 		f.wantStored(19)
 		f.wantRunning("urgent", 2)
 	})
@@ -96,31 +99,31 @@ func TestUrgentLoopWaitsForTheStore(t *testing.T) {
 
 func TestTaskThatMustRunAloneWaitsForTheStore(t *testing.T) {
 	forEachStretch(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, firmAnchors, 8)
+		f := newSharedFarm(t, since.FirmAnchors, 8)
 		f.openLoop("l", x, 0)
-		f.run(second)
-		f.do(&SetQueue{Name: "q", Paused: new(true)})
-		f.submitTaking(hour, &Submit{ID: "suspect", Options: &TaskOptions{Queue: "q"}})
-		task := f.wantState("suspect", Queued)
-		task.Losses = SuspectLosses
+		f.run(record.Second)
+		f.do(&record.SetQueue{Name: "q", Paused: new(true)})
+		f.submitTaking(hour, &record.Submit{ID: "suspect", Options: &record.TaskOptions{Queue: "q"}})
+		task := f.wantState("suspect", record.Queued)
+		task.Losses = record.SuspectLosses
 		f.state.touch(task)
-		f.do(&SetQueue{Name: "q", Paused: new(false)})
-		f.run(second)
+		f.do(&record.SetQueue{Name: "q", Paused: new(false)})
+		f.run(record.Second)
 		f.wantStored(19)
-		f.wantState("suspect", Running)
+		f.wantState("suspect", record.Running)
 	})
 }
 
 func TestStretchKeepsItsSeatsDuringASilence(t *testing.T) {
 	forEachStretch(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, firmAnchors, 2, 2)
+		f := newSharedFarm(t, since.FirmAnchors, 2, 2)
 		f.openLoop("l", x, 0)
-		f.run(second)
+		f.run(record.Second)
 		f.openMap(8, hour, -1, nil)
 		f.silence("w0")
-		f.run(10 * footholdPatience)
-		f.do(&WorkerHeard{Worker: "w0", Incarnation: 1})
-		f.run(second)
+		f.run(10 * loops.FootholdPatience)
+		f.do(&record.WorkerHeard{Worker: "w0", Incarnation: 1})
+		f.run(record.Second)
 		f.wantRunning("map", 0)
 		f.wantRounds(20)
 		f.wantNoLoss()
@@ -129,12 +132,12 @@ func TestStretchKeepsItsSeatsDuringASilence(t *testing.T) {
 
 func TestAnchorsBeginWhenTheLevelRises(t *testing.T) {
 	forEachStretch(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, keptSeats, 2)
+		f := newSharedFarm(t, since.KeptSeats, 2)
 		f.openLoop("l", x, 0)
-		f.run(2 * second)
-		f.do(&RaiseLevel{firmAnchors})
+		f.run(2 * record.Second)
+		f.do(&record.RaiseLevel{Level: since.FirmAnchors})
 		f.openMap(8, hour, 5, nil)
-		f.run(second)
+		f.run(record.Second)
 		f.wantStored(19)
 		f.wantRunning("map", 2)
 	})
@@ -142,13 +145,13 @@ func TestAnchorsBeginWhenTheLevelRises(t *testing.T) {
 
 func TestShortTasksGetTheirShareBesideLongParts(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, firmAnchors, 4)
+		f := newSharedFarm(t, since.FirmAnchors, 4)
 		f.openLoop("l", x, 0)
 		f.takes["l"] = 900 * millisecond
-		f.run(3 * second)
+		f.run(3 * record.Second)
 		f.openMap(1500, 10*millisecond, 0, nil)
-		f.run(second)
-		if _, slots := f.measure(4 * second); slots["map"] < 1.9 {
+		f.run(record.Second)
+		if _, slots := f.measure(4 * record.Second); slots["map"] < 1.9 {
 			t.Errorf("the map has %.2f of 4 slots", slots["map"])
 		}
 	})
@@ -156,11 +159,11 @@ func TestShortTasksGetTheirShareBesideLongParts(t *testing.T) {
 
 func TestIdleLoopLeavesTheAdvanceToShortTasks(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, firmAnchors, 6)
+		f := newSharedFarm(t, since.FirmAnchors, 6)
 		x.members = 1
 		f.openLoop("l", x, 0)
 		f.takes["l"] = 300 * millisecond
-		f.run(second)
+		f.run(record.Second)
 		f.openMap(3000, 2*millisecond, 0, nil)
 		for range 10 {
 			f.run(80 * millisecond)
@@ -169,7 +172,7 @@ func TestIdleLoopLeavesTheAdvanceToShortTasks(t *testing.T) {
 			}
 		}
 		f.takes["map"] = hour // those that it has in advance must leave the loop its slot
-		if rounds, _ := f.measure(3 * second); rounds["l"] < 9 {
+		if rounds, _ := f.measure(3 * record.Second); rounds["l"] < 9 {
 			t.Errorf("the loop has made %v rounds", rounds["l"])
 		}
 	})
@@ -177,40 +180,40 @@ func TestIdleLoopLeavesTheAdvanceToShortTasks(t *testing.T) {
 
 func TestSingleTaskPassesTheQueueOfAStretch(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, firmAnchors, 4)
+		f := newSharedFarm(t, since.FirmAnchors, 4)
 		x.members = 80
 		f.openLoop("l", x, 0)
 		f.takes["l"] = 200 * millisecond
-		f.run(9 * second)
-		f.submitTaking(millisecond, &Submit{ID: "cell"})
+		f.run(9 * record.Second)
+		f.submitTaking(millisecond, &record.Submit{ID: "cell"})
 		f.run(210 * millisecond)
-		f.wantState("cell", Succeeded)
+		f.wantState("cell", record.Succeeded)
 	})
 }
 
 func TestCrowdOfLoopsAdvancesAlike(t *testing.T) {
 	for _, slots := range [][]uint32{{4}, {1, 1, 1, 1}} {
 		t.Run(fmt.Sprint(slots), func(t *testing.T) {
-			f := newSharedFarm(t, firmAnchors, slots...)
+			f := newSharedFarm(t, since.FirmAnchors, slots...)
 			x := simulation{members: 2, every: hour, sprints: true}
 			for i := range 40 {
 				f.openLoop(fmt.Sprint("l", i), x, 0)
 				f.takes[fmt.Sprint("l", i)] = 20 * millisecond
 				f.run(30 * millisecond)
 			}
-			f.run(2 * second)
+			f.run(2 * record.Second)
 			wantAlike := func(least float64) {
 				t.Helper()
-				rounds, _ := f.measure(4 * second)
+				rounds, _ := f.measure(4 * record.Second)
 				made := slices.Sorted(maps.Values(rounds))
 				if made[0] < least || made[len(made)-1] > made[0]+2 {
 					t.Errorf("on %v slots, the loops have made %v rounds", slots, made)
 				}
 			}
 			wantAlike(9)
-			f.submitTaking(millisecond, &Submit{ID: "cell"})
-			f.run(second / 2)
-			f.wantState("cell", Succeeded)
+			f.submitTaking(millisecond, &record.Submit{ID: "cell"})
+			f.run(record.Second / 2)
+			f.wantState("cell", record.Succeeded)
 			f.openMap(20, hour, 0, nil)
 			wantAlike(6)
 			f.wantRunning("map", 1)
@@ -222,14 +225,14 @@ func TestCrowdOfLoopsAdvancesAlike(t *testing.T) {
 // No slot is kept for the loop, and the worker always has inputs in advance.
 func TestLoopGetsTurnsBesideShortTasksInOneSlot(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, firmAnchors, 1)
+		f := newSharedFarm(t, since.FirmAnchors, 1)
 		x.members = 1
 		f.openLoop("l", x, 0)
 		f.takes["l"] = 10 * millisecond
-		f.run(second)
+		f.run(record.Second)
 		f.openMap(1000, 5*millisecond, 0, nil)
-		f.run(second)
-		if rounds, slots := f.measure(2 * second); rounds["l"] < 20 || slots["map"] < 0.5 {
+		f.run(record.Second)
+		if rounds, slots := f.measure(2 * record.Second); rounds["l"] < 20 || slots["map"] < 0.5 {
 			t.Errorf("the loop has made %v rounds, and the map has %.2f slots", rounds["l"], slots["map"])
 		}
 	})

@@ -6,28 +6,31 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // beginCrowded runs a loop of large members with a long interval into round 5, on a worker with one slot.
-func (s *stretchScene) beginCrowded(worker func(*WorkerUp), options *TaskOptions) {
+func (s *stretchScene) beginCrowded(worker func(*record.WorkerUp), options *record.TaskOptions) {
 	s.t.Helper()
-	s.replaceWorker(func(c *WorkerUp) {
+	s.replaceWorker(func(c *record.WorkerUp) {
 		c.Slots = 1
 		worker(c)
 	})
 	loop := stretchedLoop(20, false)
-	loop.StoreEvery, loop.Task.Options = maxStoreEvery, options
+	loop.StoreEvery, loop.Task.Options = record.MaxStoreEvery, options
 	s.do(loop)
 	for _, name := range trio {
 		c := s.reportIn(name)
-		c.Delta.Put = append(c.Delta.Put, Item{Key: "v/state", Value: make([]byte, 900<<10)})
+		c.Delta.Put = append(c.Delta.Put, record.Item{Key: "v/state", Value: make([]byte, 900<<10)})
 		s.do(c)
 	}
 	s.runToRound(5)
 }
 
 // join starts a worker with one slot.
-func (s *stretchScene) join(id string, change func(*WorkerUp)) {
+func (s *stretchScene) join(id string, change func(*record.WorkerUp)) {
 	s.t.Helper()
 	c := s.worker(id)
 	c.Slots = 1
@@ -37,30 +40,30 @@ func (s *stretchScene) join(id string, change func(*WorkerUp)) {
 
 func TestJoiningWorkersGetMembers(t *testing.T) {
 	type row struct {
-		worker  func(*WorkerUp)
-		options *TaskOptions
+		worker  func(*record.WorkerUp)
+		options *record.TaskOptions
 		want    []string
 	}
 	forEachCase(t, map[string]row{
 		"too few slots": {asANode, nil, []string{"w", "x", "y"}},
 		"too few CPUs": {
-			func(c *WorkerUp) { c.Slots = 8 }, &TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{CPUs: 16}}},
+			func(c *record.WorkerUp) { c.Slots = 8 }, &record.TaskOptions{Requires: &record.Requirements{Amounts: resources.Amounts{CPUs: 16}}},
 			[]string{"w", "x", "y"},
 		},
 	}, func(_ *testing.T, s *stretchScene, x row) {
 		s.beginCrowded(x.worker, x.options)
 		s.join("x", asANode)
 		s.join("y", asANode)
-		s.waitAsShortRounds(spreadAfter - 1)
+		s.waitAsShortRounds(loops.SpreadAfter - 1)
 		s.runToRound(6)
-		s.wantRounds(Running, 1)
+		s.wantRounds(record.Running, 1)
 		s.wait(1)
 		s.runToRound(8)
-		if s.state.Level < keptSeats {
-			s.wantRounds(Running, 1)
+		if s.state.Level < since.KeptSeats {
+			s.wantRounds(record.Running, 1)
 			return
 		}
-		s.wantRounds(Running, 6)
+		s.wantRounds(record.Running, 6)
 		s.wantHolders(x.want...)
 		s.wantSuccess()
 		s.wantLosses(0, "")
@@ -69,28 +72,30 @@ func TestJoiningWorkersGetMembers(t *testing.T) {
 
 func TestWorkerThatCannotHelpCausesNoStore(t *testing.T) {
 	type row struct {
-		holder func(*WorkerUp)
+		holder func(*record.WorkerUp)
 		event  func(*stretchScene)
 	}
-	joinAnd := func(c Command) func(*stretchScene) {
+	joinAnd := func(c record.Command) func(*stretchScene) {
 		return func(s *stretchScene) {
 			s.join("x", asANode)
 			s.do(c)
 		}
 	}
 	forEachCase(t, map[string]row{
-		"each member has a slot": {func(c *WorkerUp) { c.Slots = 3 }, func(s *stretchScene) { s.join("x", asANode) }},
-		"it lacks a need":        {asANode, func(s *stretchScene) { s.join("x", func(c *WorkerUp) { c.Has = nil }) }},
-		"it ends soon":           {asANode, func(s *stretchScene) { s.join("x", func(c *WorkerUp) { c.Offer.Ends = s.now + spreadAfter }) }},
-		"it is drained":          {asANode, joinAnd(&DrainWorker{Worker: "x", Drain: true})},
-		"it is busy":             {asANode, joinAnd(&Submit{ID: "long", Kind: Run})},
-		"the queue has a limit":  {asANode, joinAnd(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(1))})},
+		"each member has a slot": {func(c *record.WorkerUp) { c.Slots = 3 }, func(s *stretchScene) { s.join("x", asANode) }},
+		"it lacks a need":        {asANode, func(s *stretchScene) { s.join("x", func(c *record.WorkerUp) { c.Has = nil }) }},
+		"it ends soon": {asANode, func(s *stretchScene) {
+			s.join("x", func(c *record.WorkerUp) { c.Offer.Ends = s.now + loops.SpreadAfter })
+		}},
+		"it is drained":         {asANode, joinAnd(&record.DrainWorker{Worker: "x", Drain: true})},
+		"it is busy":            {asANode, joinAnd(&record.Submit{ID: "long", Kind: record.Run})},
+		"the queue has a limit": {asANode, joinAnd(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(1))})},
 	}, func(_ *testing.T, s *stretchScene, x row) {
 		s.beginCrowded(x.holder, nil)
 		x.event(s)
-		s.waitAsShortRounds(spreadAfter)
+		s.waitAsShortRounds(loops.SpreadAfter)
 		s.runToRound(8)
-		s.wantRounds(Running, 1)
+		s.wantRounds(record.Running, 1)
 	})
 }
 
@@ -99,9 +104,9 @@ func TestWorkerWithAMemberCausesNoFurtherStore(t *testing.T) {
 		s.beginCrowded(asANode, nil)
 		s.join("x", asANode)
 		for _, round := range []uint64{8, 12} {
-			s.waitAsShortRounds(spreadAfter)
+			s.waitAsShortRounds(loops.SpreadAfter)
 			s.runToRound(round)
-			s.wantRounds(Running, 5)
+			s.wantRounds(record.Running, 5)
 		}
 	})
 }
@@ -112,7 +117,7 @@ func beginRing(t *testing.T, level uint64, x simulation, slots ...uint32) *share
 	f.hasRing, x.every, x.sprints = true, hour, true
 	f.openLoop("l", x, 0)
 	f.takes["l"] = 2 * millisecond
-	f.run(second / 5)
+	f.run(record.Second / 5)
 	return f
 }
 
@@ -122,7 +127,7 @@ func (f *sharedFarm) store() {
 	clear(f.ends)
 	clear(f.arrived)
 	f.endSprints()
-	f.run(second / 5)
+	f.run(record.Second / 5)
 }
 
 func TestNeighboursShareAWorker(t *testing.T) {
@@ -131,11 +136,11 @@ func TestNeighboursShareAWorker(t *testing.T) {
 		slots []uint32
 		want  string
 	}{
-		{keptSeats - 1, []uint32{1, 1, 1}, "012012012012"},
-		{firmAnchors, []uint32{1, 1, 1}, "000011112222"},
-		{firmAnchors, []uint32{8, 8, 8}, "000011112222"},
-		{firmAnchors, []uint32{1, 3, 2}, "001111112222"},
-		{firmAnchors, []uint32{1, 1, 1, 1, 1}, "000111223344"},
+		{since.KeptSeats - 1, []uint32{1, 1, 1}, "012012012012"},
+		{since.FirmAnchors, []uint32{1, 1, 1}, "000011112222"},
+		{since.FirmAnchors, []uint32{8, 8, 8}, "000011112222"},
+		{since.FirmAnchors, []uint32{1, 3, 2}, "001111112222"},
+		{since.FirmAnchors, []uint32{1, 1, 1, 1, 1}, "000111223344"},
 	} {
 		t.Run(fmt.Sprint(x.slots, " at level ", x.level), func(t *testing.T) {
 			f := beginRing(t, x.level, simulation{members: 12}, x.slots...)
@@ -157,14 +162,14 @@ func TestFewMembersMoveWhenAWorkerComesOrGoes(t *testing.T) {
 		}
 		return b.String()
 	}
-	f := beginRing(t, firmAnchors, simulation{members: 48}, 1, 1, 1)
+	f := beginRing(t, since.FirmAnchors, simulation{members: 48}, 1, 1, 1)
 	f.join("w3", 1)
 	f.store()
 	f.wantLayout(blocks(0, 12, 3, 4, 1, 12, 3, 4, 2, 12, 3, 4))
 
-	f = beginRing(t, firmAnchors, simulation{members: 48}, 1, 1, 1, 1)
-	f.do(&DrainWorker{Worker: "w1", Drain: true})
-	f.run(second / 2)
+	f = beginRing(t, since.FirmAnchors, simulation{members: 48}, 1, 1, 1, 1)
+	f.do(&record.DrainWorker{Worker: "w1", Drain: true})
+	f.run(record.Second / 2)
 	f.wantLayout(blocks(0, 16, 2, 16, 3, 16))
 	f.wantNoLoss()
 }
@@ -175,15 +180,15 @@ func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
 		rounds  uint64
 		want    string
 	}{
-		"a long ring":  {true, maxRounds, "000111"},
+		"a long ring":  {true, record.MaxRounds, "000111"},
 		"a short ring": {true, 4, "010101"},
-		"no messages":  {false, maxRounds, "010101"},
+		"no messages":  {false, record.MaxRounds, "010101"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newSharedFarm(t, firmAnchors, 3, 3)
+			f := newSharedFarm(t, since.FirmAnchors, 3, 3)
 			f.hasRing = x.hasRing
 			f.openLoop("l", simulation{members: 6, every: hour, bytes: 900 << 10}, 0)
-			f.state.steps.open["l"].rounds = x.rounds
+			f.state.steps.Open["l"].Rounds = x.rounds
 			f.run(80 * millisecond)
 			f.wantLayout(x.want)
 		})
@@ -192,18 +197,18 @@ func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
 
 // The last round of a sprint has sent messages, although the log has seen none.
 func TestLargeMembersOfASprintGetNewBlocks(t *testing.T) {
-	f := beginRing(t, firmAnchors, simulation{members: 12, bytes: 300 << 10}, 1, 1)
+	f := beginRing(t, since.FirmAnchors, simulation{members: 12, bytes: 300 << 10}, 1, 1)
 	f.wantLayout("000000111111")
 	f.join("w2", 1)
-	f.run(spreadAfter + second)
+	f.run(loops.SpreadAfter + record.Second)
 	f.wantLayout("000011112222")
 }
 
 func TestLayoutLeavesASickWorkerOut(t *testing.T) {
-	f := newSharedFarm(t, keptSeats, 1, 1, 1)
+	f := newSharedFarm(t, since.KeptSeats, 1, 1, 1)
 	f.sick = "w1"
 	f.openLoop("l", simulation{members: 40, every: hour, retries: 5, sprints: true}, 0)
-	f.run(5 * second)
+	f.run(5 * record.Second)
 	if len(f.state.SetAsideFor(f.state.Worker("w1"))) == 0 {
 		t.Fatal("w1 is not set aside")
 	}
@@ -217,21 +222,21 @@ func TestLayoutLeavesUnsuitableWorkersOut(t *testing.T) {
 		"it lacks a need": func(f *sharedFarm) { f.join("w1", 1) },
 		"it is drained": func(f *sharedFarm) {
 			f.join("w1", 1, "label:disk=ssd")
-			f.do(&DrainWorker{Worker: "w1", Drain: true})
+			f.do(&record.DrainWorker{Worker: "w1", Drain: true})
 		},
 		"it runs a long task": func(f *sharedFarm) {
 			f.join("w1", 1, "label:disk=ssd", "label:other=yes")
-			f.submitTaking(hour, &Submit{ID: "long", Priority: -1, Options: &TaskOptions{Needs: []string{"label:other=yes"}}})
+			f.submitTaking(hour, &record.Submit{ID: "long", Priority: -1, Options: &record.TaskOptions{Needs: []string{"label:other=yes"}}})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newSharedFarm(t, firmAnchors)
+			f := newSharedFarm(t, since.FirmAnchors)
 			f.join("w0", 1, "label:disk=ssd")
 			f.join("w2", 1, "label:disk=ssd")
 			spoil(f)
-			f.openLoop("l", simulation{members: 6, every: hour, options: &TaskOptions{Needs: []string{"label:disk=ssd"}}}, 0)
+			f.openLoop("l", simulation{members: 6, every: hour, options: &record.TaskOptions{Needs: []string{"label:disk=ssd"}}}, 0)
 			f.takes["l"] = 20 * millisecond
-			f.run(second)
+			f.run(record.Second)
 			f.wantLayout("000222")
 		})
 	}
@@ -239,21 +244,21 @@ func TestLayoutLeavesUnsuitableWorkersOut(t *testing.T) {
 
 func TestMachineGetsOnlyGroupsThatItsTokenCovers(t *testing.T) {
 	for pattern, want := range map[string]string{"l-*": "001122", "l-5": "000111"} {
-		f := beginRing(t, firmAnchors, simulation{members: 6}, 1, 1)
+		f := beginRing(t, since.FirmAnchors, simulation{members: 6}, 1, 1)
 		f.join("w2", 1)
-		token := &Token{ID: "lab", Grant: Grant{Role: RoleWorker, Queues: []string{"*"}, Namespaces: []string{pattern}}}
-		f.state.access.tokens.byID["lab"], f.state.Worker("w2").By = token, "lab"
+		token := &record.Token{ID: "lab", Grant: record.Grant{Role: record.RoleWorker, Queues: []string{"*"}, Namespaces: []string{pattern}}}
+		f.state.access.Tokens.ByID["lab"], f.state.Worker("w2").By = token, "lab"
 		f.store()
 		f.wantLayout(want)
 		f.state.Worker("w2").By = ""
-		delete(f.state.access.tokens.byID, "lab")
+		delete(f.state.access.Tokens.ByID, "lab")
 	}
 }
 
 func TestMembersWithoutVariablesGetBlocksToo(t *testing.T) {
-	f := newSharedFarm(t, firmAnchors, 1, 1)
+	f := newSharedFarm(t, since.FirmAnchors, 1, 1)
 	f.takes["l"] = 20 * millisecond
-	f.do(&OpenStep{ID: "l", Group: []string{"a", "b", "c", "d"}, Rounds: 100, StoreEvery: hour, Task: &Submit{Kind: Run, Body: []byte("x")}})
-	f.run(second / 5)
+	f.do(&record.OpenStep{ID: "l", Group: []string{"a", "b", "c", "d"}, Rounds: 100, StoreEvery: hour, Task: &record.Submit{Kind: record.Run, Body: []byte("x")}})
+	f.run(record.Second / 5)
 	f.wantLayout("0011")
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // returnAfter is the time after which a worker returns a task that waits for a slot.
@@ -18,14 +20,14 @@ const returnAfter = 100 * millisecond
 // It also plays the leader of sprints, see steps_foothold_sprint_test.go.
 type sharedFarm struct {
 	*scene
-	arrived, ends map[AttemptRef]int64
+	arrived, ends map[record.AttemptRef]int64
 	takes         map[string]int64 // the duration of the parts of a loop, or of the tasks of a job, by its ID
 	busy          map[string]int64 // the time for which these have had slots
 	hasRing       bool             // each part sends a message to the next member
 	reloads       bool             // the state is loaded again after each entry
 	sick          string           // the worker on which each attempt fails
 	sprints       map[uint64]*playedSprint
-	allowances    map[AttemptRef]allowance
+	allowances    map[record.AttemptRef]allowance
 }
 
 // allowance is the result of Worker.Allowance when an attempt has arrived.
@@ -33,10 +35,10 @@ type allowance struct{ guestSlots, stretchSlots int }
 
 // newSharedFarm returns a farm with the workers w0, w1, … and the given slots.
 func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
-	f := &sharedFarm{scene: &scene{state: mustLoad(plainRecords{}), t: t}, arrived: map[AttemptRef]int64{}, ends: map[AttemptRef]int64{},
-		takes: map[string]int64{}, busy: map[string]int64{}, sprints: map[uint64]*playedSprint{}, allowances: map[AttemptRef]allowance{}}
-	f.wait(1000 * second)
-	f.do(&RaiseLevel{level})
+	f := &sharedFarm{scene: &scene{state: mustLoad(plainRecords{}), t: t}, arrived: map[record.AttemptRef]int64{}, ends: map[record.AttemptRef]int64{},
+		takes: map[string]int64{}, busy: map[string]int64{}, sprints: map[uint64]*playedSprint{}, allowances: map[record.AttemptRef]allowance{}}
+	f.wait(1000 * record.Second)
+	f.do(&record.RaiseLevel{Level: level})
 	for i, n := range slots {
 		f.join(fmt.Sprint("w", i), n)
 	}
@@ -50,7 +52,7 @@ func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
 
 // join starts a worker with one GPU, and a CPU for each slot.
 func (f *sharedFarm) join(id string, slots uint32, labels ...string) {
-	c := &WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: slots, Has: append([]string{"level:10", "level:11", "level:12", "level:9"}, labels...)}
+	c := &record.WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: slots, Has: append([]string{"level:10", "level:11", "level:12", "level:9"}, labels...)}
 	c.Offer.Amounts = resources.Amounts{CPUs: slots, Counted: map[string]uint32{"gpu": 1}}
 	slices.Sort(c.Has)
 	f.do(c)
@@ -61,7 +63,7 @@ type simulation struct {
 	members int
 	every   int64 // OpenStep.StoreEvery
 	bytes   int   // of each member
-	options *TaskOptions
+	options *record.TaskOptions
 	retries uint32
 	sprints bool // otherwise the rounds of its stretches stay in the log
 }
@@ -70,14 +72,14 @@ func memberOf(loop string, position int) string { return fmt.Sprint(loop, "-", p
 
 // openLoop begins a loop whose parts take 50 ms.
 func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
-	c := &OpenStep{ID: id, Rounds: maxRounds, StoreEvery: x.every, Task: &Submit{Kind: Run, Body: []byte("x"), Priority: priority, Retries: x.retries, Options: x.options}}
-	if x.every == 0 && f.state.Level >= defaultStretches {
+	c := &record.OpenStep{ID: id, Rounds: record.MaxRounds, StoreEvery: x.every, Task: &record.Submit{Kind: record.Run, Body: []byte("x"), Priority: priority, Retries: x.retries, Options: x.options}}
+	if x.every == 0 && f.state.Level >= since.DefaultStretches {
 		c.StoreEvery = millisecond // it stores each round
 	}
-	state := Delta{Put: []Item{{Key: "v/state", Value: make([]byte, x.bytes+1)}}}
+	state := record.Delta{Put: []record.Item{{Key: "v/state", Value: make([]byte, x.bytes+1)}}}
 	for i := range x.members {
 		c.Group = append(c.Group, memberOf(id, i))
-		f.do(&Submit{ID: fmt.Sprint("set-", id, i), Namespace: c.Group[i], Kind: Patch, Body: state.Encode()})
+		f.do(&record.Submit{ID: fmt.Sprint("set-", id, i), Namespace: c.Group[i], Kind: record.Patch, Body: state.Encode()})
 		f.wait(0)
 	}
 	f.takes[id] = 50 * millisecond
@@ -88,51 +90,51 @@ func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
 }
 
 // openMap submits the job "map". options can be nil.
-func (f *sharedFarm) openMap(inputs int, each int64, priority int32, options *TaskOptions) {
+func (f *sharedFarm) openMap(inputs int, each int64, priority int32, options *record.TaskOptions) {
 	f.takes["map"] = each
-	f.do(&OpenJob{ID: "map"})
+	f.do(&record.OpenJob{ID: "map"})
 	for i := range inputs {
-		f.do(&Submit{ID: fmt.Sprint("input", i), Job: "map", Kind: Run, Priority: priority, Options: options})
+		f.do(&record.Submit{ID: fmt.Sprint("input", i), Job: "map", Kind: record.Run, Priority: priority, Options: options})
 	}
 }
 
 // submitTaking submits a task outside jobs and loops.
-func (f *sharedFarm) submitTaking(takes int64, c *Submit) {
-	f.takes[c.ID], c.Kind = takes, Run
+func (f *sharedFarm) submitTaking(takes int64, c *record.Submit) {
+	f.takes[c.ID], c.Kind = takes, record.Run
 	f.do(c)
 }
 
 // workOf returns the ID of the loop or job of a task, or else its own.
-func workOf(t *TaskRecord) string {
+func workOf(t *record.Task) string {
 	switch {
-	case t.link() != nil:
-		return t.link().id
+	case t.Link() != nil:
+		return t.Link().ID
 	case t.Job != "":
 		return t.Job
 	}
 	return t.ID
 }
 
-func (f *sharedFarm) durationOf(t *TaskRecord) int64 {
-	if t.link() != nil && !f.runsPart(t) {
+func (f *sharedFarm) durationOf(t *record.Task) int64 {
+	if t.Link() != nil && !f.runsPart(t) {
 		return millisecond
 	}
 	return f.takes[workOf(t)]
 }
 
 // runsPart reports whether a task runs the code of a loop.
-func (f *sharedFarm) runsPart(t *TaskRecord) bool {
-	x := f.state.steps.of(t)
-	return t.isPart() && !f.state.DraftOf(t).Stores && !x.opensSprint(t) && !x.reportsSprint(t)
+func (f *sharedFarm) runsPart(t *record.Task) bool {
+	x := f.state.steps.Of(t)
+	return t.IsPart() && !f.state.DraftOf(t).Stores && !x.OpensSprint(t) && !x.ReportsSprint(t)
 }
 
-func refOf(t *TaskRecord) AttemptRef { return AttemptRef{Task: t.ID, Number: t.Attempt} }
+func refOf(t *record.Task) record.AttemptRef { return record.AttemptRef{Task: t.ID, Number: t.Attempt} }
 
 // laneOf returns the loop of a task in a stretch, or "guests", or "".
-func (f *sharedFarm) laneOf(t *TaskRecord) string {
-	switch x := f.state.steps.stretchOf(t); {
+func (f *sharedFarm) laneOf(t *record.Task) string {
+	switch x := f.state.steps.StretchOf(t); {
 	case x != nil:
-		return x.id
+		return x.ID
 	case f.allowances[refOf(t)].guestSlots > 0:
 		return "guests"
 	}
@@ -140,12 +142,12 @@ func (f *sharedFarm) laneOf(t *TaskRecord) string {
 }
 
 // start lets a worker start what it can. It returns the attempts that run, and those that it could return.
-func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
+func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 	type entrant struct {
 		lane    string
 		arrived int64
 		asked   resources.Amounts
-		task    *TaskRecord
+		task    *record.Task
 		call    *playedCall
 	}
 	var used resources.Sum
@@ -154,19 +156,19 @@ func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
 	take := func(e entrant) {
 		free--
 		inLane[e.lane]++
-		if e.lane == "" && e.task.link() == nil {
+		if e.lane == "" && e.task.Link() == nil {
 			inLane["earlier guests"]++
 		}
 		used.Add(e.asked)
 	}
-	for _, t := range w.assigned() {
+	for _, t := range w.AssignedTasks() {
 		isFirst := t.Home() == "" || f.state.Head(t.Home()) == t
 		if isFirst && f.arrived[refOf(t)] == 0 {
 			f.arrived[refOf(t)] = f.now
 			d := f.state.DraftOf(t)
 			f.allowances[refOf(t)] = allowance{d.GuestSlots, d.StretchSlots}
 		}
-		e := entrant{lane: f.laneOf(t), arrived: f.arrived[refOf(t)], asked: t.requirement().Amounts, task: t}
+		e := entrant{lane: f.laneOf(t), arrived: f.arrived[refOf(t)], asked: t.Requirement().Amounts, task: t}
 		switch {
 		case f.ends[refOf(t)] != 0:
 			running = append(running, t)
@@ -182,7 +184,7 @@ func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
 			queue = append(queue, e)
 		}
 	}
-	room := func(t *TaskRecord) int {
+	room := func(t *record.Task) int {
 		a := f.allowances[refOf(t)]
 		left := int(w.Slots) - a.stretchSlots - inLane[""] - inLane["guests"]
 		if a.guestSlots > 0 {
@@ -214,10 +216,10 @@ func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
 	}
 	for _, e := range queue {
 		t := e.task
-		if t == nil || f.state.DraftOf(t).Count > 0 || f.state.steps.of(t).opensSprint(t) {
+		if t == nil || f.state.DraftOf(t).Count > 0 || f.state.steps.Of(t).OpensSprint(t) {
 			continue
 		}
-		if isOwed := f.state.steps.stretchOf(t) == nil && f.allowances[refOf(t)].stretchSlots > 0 && room(t) > 0; isOwed {
+		if isOwed := f.state.steps.StretchOf(t) == nil && f.allowances[refOf(t)].stretchSlots > 0 && room(t) > 0; isOwed {
 			inLane[e.lane]++
 			continue
 		}
@@ -227,16 +229,16 @@ func (f *sharedFarm) start(w *Worker) (running, waiting []*TaskRecord) {
 }
 
 // success returns the report of a running task.
-func (f *sharedFarm) success(t *TaskRecord) *Complete {
+func (f *sharedFarm) success(t *record.Task) *record.Complete {
 	d := f.state.DraftOf(t)
-	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Duration: f.durationOf(t),
+	c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: record.Success, Duration: f.durationOf(t),
 		Stretch: d.Stretch, Draft: d.Count}
-	if n := f.state.namespaces.get(t.Home()); n != nil {
+	if n := f.state.namespaces.Get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
-	if x := f.state.steps.of(t); f.hasRing && f.runsPart(t) {
-		next := x.group[(x.positions[t.Namespace]+1)%len(x.group)]
-		c.Submits = []*Submit{{ID: t.ID + "/0", Namespace: next, Kind: Run, Body: []byte("halo")}}
+	if x := f.state.steps.Of(t); f.hasRing && f.runsPart(t) {
+		next := x.Group[(x.Positions[t.Namespace]+1)%len(x.Group)]
+		c.Submits = []*record.Submit{{ID: t.ID + "/0", Namespace: next, Kind: record.Run, Body: []byte("halo")}}
 	}
 	return c
 }
@@ -250,8 +252,8 @@ func (f *sharedFarm) run(duration int64) {
 		if at := f.state.NextDeadline(); at != 0 {
 			next = min(next, max(at, f.now))
 		}
-		var running, waiting []*TaskRecord
-		for _, w := range f.state.workers.list {
+		var running, waiting []*record.Task
+		for _, w := range f.state.workers.List {
 			if w.Silent() {
 				continue
 			}
@@ -285,16 +287,16 @@ func (f *sharedFarm) run(duration int64) {
 }
 
 // report sends the reports and returns that are due.
-func (f *sharedFarm) report(running, waiting []*TaskRecord) {
+func (f *sharedFarm) report(running, waiting []*record.Task) {
 	f.t.Helper()
 	for _, t := range waiting {
-		if t.State == Running && f.arrived[refOf(t)] != 0 && f.arrived[refOf(t)]+returnAfter <= f.now {
-			f.do(&Return{Worker: t.Worker, Incarnation: t.Incarnation, Attempts: []AttemptRef{refOf(t)}})
+		if t.State == record.Running && f.arrived[refOf(t)] != 0 && f.arrived[refOf(t)]+returnAfter <= f.now {
+			f.do(&record.Return{Worker: t.Worker, Incarnation: t.Incarnation, Attempts: []record.AttemptRef{refOf(t)}})
 		}
 	}
 	for _, t := range running {
 		switch {
-		case t.State != Running || f.ends[refOf(t)] > f.now:
+		case t.State != record.Running || f.ends[refOf(t)] > f.now:
 		case t.Worker == f.sick:
 			f.do(asFailure(f.success(t)))
 		default:
@@ -307,13 +309,13 @@ func (f *sharedFarm) report(running, waiting []*TaskRecord) {
 func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) {
 	f.t.Helper()
 	rounds, slots = map[string]float64{}, map[string]float64{}
-	for _, x := range f.state.steps.loops {
-		rounds[x.id] = -float64(f.roundOf(x))
+	for _, x := range f.state.steps.Loops {
+		rounds[x.ID] = -float64(f.roundOf(x))
 	}
 	clear(f.busy)
 	f.run(duration)
-	for _, x := range f.state.steps.loops {
-		rounds[x.id] += float64(f.roundOf(x))
+	for _, x := range f.state.steps.Loops {
+		rounds[x.ID] += float64(f.roundOf(x))
 	}
 	for work, busy := range f.busy {
 		slots[work] = float64(busy) / float64(duration)
@@ -324,7 +326,7 @@ func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) 
 // layout returns the last character of the holder of each member of the loop "l".
 func (f *sharedFarm) layout() string {
 	var b strings.Builder
-	for _, name := range f.state.steps.open["l"].group {
+	for _, name := range f.state.steps.Open["l"].Group {
 		holder := f.state.Namespace(name).Worker
 		b.WriteString(holder[len(holder)-1:])
 	}
@@ -349,20 +351,20 @@ func (f *sharedFarm) wantKept(want int) {
 // wantRunning checks the number of tasks of some work that are assigned to workers.
 func (f *sharedFarm) wantRunning(work string, want int) {
 	f.t.Helper()
-	if got := len(f.state.runningWhere(func(t *TaskRecord) bool { return workOf(t) == work })); got != want {
+	if got := len(f.state.runningWhere(func(t *record.Task) bool { return workOf(t) == work })); got != want {
 		f.t.Errorf("%d tasks of %s run, want %d", got, work, want)
 	}
 }
 
 func (f *sharedFarm) wantNoLoss() {
 	f.t.Helper()
-	for _, x := range f.state.steps.loops {
-		if x.stretch.count > 0 {
-			f.t.Errorf("loop %s has lost a stretch: %s", x.id, x.stretch.lastLoss)
+	for _, x := range f.state.steps.Loops {
+		if x.Stretch.Count > 0 {
+			f.t.Errorf("loop %s has lost a stretch: %s", x.ID, x.Stretch.LastLoss)
 		}
 	}
 }
 
-func optionsFor(a resources.Amounts) *TaskOptions {
-	return &TaskOptions{Requires: &Requirements{Amounts: a}}
+func optionsFor(a resources.Amounts) *record.TaskOptions {
+	return &record.TaskOptions{Requires: &record.Requirements{Amounts: a}}
 }

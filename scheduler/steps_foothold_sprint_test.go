@@ -8,14 +8,17 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // A sharedFarm runs sprints as the leader and the workers do. Their calls take slots of which the state
 // knows nothing, and the log gets an entry only twice a second.
 
 const (
-	tellsEvery    = second / 2
-	returnsWaveIn = 5 * second
+	tellsEvery    = record.Second / 2
+	returnsWaveIn = 5 * record.Second
 )
 
 type playedSprint struct {
@@ -26,7 +29,7 @@ type playedSprint struct {
 
 type playedCall struct {
 	loop                 string
-	on                   *Worker
+	on                   *record.Worker
 	asked                resources.Amounts
 	takes, arrived, ends int64 // ends is 0 while it waits
 }
@@ -39,7 +42,7 @@ func (f *sharedFarm) playedSprints() (list []*playedSprint) {
 }
 
 // callsOn returns the calls of a worker in the order of their arrival.
-func (f *sharedFarm) callsOn(w *Worker) (calls []*playedCall) {
+func (f *sharedFarm) callsOn(w *record.Worker) (calls []*playedCall) {
 	for _, p := range f.playedSprints() {
 		for _, c := range p.calls {
 			if c.on.ID == w.ID {
@@ -65,11 +68,11 @@ func (f *sharedFarm) nextEventOfSprints() int64 {
 }
 
 // roundOf returns the round that a loop runs, which the log may not know yet.
-func (f *sharedFarm) roundOf(x *stepRecord) uint64 {
-	if p := f.sprints[x.stretch.sprint.number]; p != nil {
+func (f *sharedFarm) roundOf(x *loops.Step) uint64 {
+	if p := f.sprints[x.Stretch.Sprint.Number]; p != nil {
 		return p.round
 	}
-	return x.round
+	return x.Round
 }
 
 // leadSprints begins, continues and ends the sprints.
@@ -89,19 +92,19 @@ func (f *sharedFarm) leadSprints() {
 	}
 }
 
-func (f *sharedFarm) leadSprint(v SprintInfo, p *playedSprint) {
+func (f *sharedFarm) leadSprint(v record.SprintInfo, p *playedSprint) {
 	f.t.Helper()
 	p.calls = slices.DeleteFunc(p.calls, func(c *playedCall) bool { return c.ends != 0 && c.ends <= f.now })
 	isLastRound := v.EndsWithRound || p.round >= v.Last || f.now >= v.Until
 	switch {
 	case len(p.calls) > 0 && f.now < p.waveBegan+returnsWaveIn:
 	case len(p.calls) > 0, v.EndsWithWave:
-		f.tell(v, &SprintEnd{Wave: p.wave})
+		f.tell(v, &record.SprintEnd{Wave: p.wave})
 	case f.hasRing && p.wave == 0:
 		p.wave++
 		f.sendWave(v)
 	case isLastRound:
-		f.tell(v, &SprintEnd{Wave: p.wave})
+		f.tell(v, &record.SprintEnd{Wave: p.wave})
 	default:
 		p.round, p.wave = p.round+1, 0
 		f.sendWave(v)
@@ -111,25 +114,25 @@ func (f *sharedFarm) leadSprint(v SprintInfo, p *playedSprint) {
 	}
 }
 
-func (f *sharedFarm) sendWave(v SprintInfo) {
+func (f *sharedFarm) sendWave(v record.SprintInfo) {
 	p, takes := f.sprints[v.Number], f.takes[v.Loop]
 	if p.wave > 0 {
 		takes = millisecond
 	}
 	p.waveBegan = f.now
-	asked := f.state.steps.open[v.Loop].task.Options.Requires.forPlacement().Amounts
+	asked := f.state.steps.Open[v.Loop].Task.Options.Requires.ForPlacement().Amounts
 	for _, name := range v.Group {
-		p.calls = append(p.calls, &playedCall{loop: v.Loop, on: f.state.holders.of(name), asked: asked, takes: takes, arrived: f.now})
+		p.calls = append(p.calls, &playedCall{loop: v.Loop, on: f.state.holders.Of(name), asked: asked, takes: takes, arrived: f.now})
 	}
 }
 
 // tell writes the round of a sprint into the log, and its end unless that is nil.
-func (f *sharedFarm) tell(v SprintInfo, end *SprintEnd) {
+func (f *sharedFarm) tell(v record.SprintInfo, end *record.SprintEnd) {
 	f.t.Helper()
 	p := f.sprints[v.Number]
 	p.toldAt = f.now
 	f.wait(0)
-	f.do(&AdvanceSprint{Loop: v.Loop, Sprint: v.Number, Serial: v.Told + 1, Round: p.round, End: end})
+	f.do(&record.AdvanceSprint{Loop: v.Loop, Sprint: v.Number, Serial: v.Told + 1, Round: p.round, End: end})
 	if end != nil {
 		delete(f.sprints, v.Number)
 	}
@@ -141,7 +144,7 @@ func (f *sharedFarm) endSprints() {
 	f.leadSprints()
 	for _, v := range f.state.Sprints(f.now) {
 		if p := f.sprints[v.Number]; p != nil {
-			f.tell(v, &SprintEnd{Wave: p.wave})
+			f.tell(v, &record.SprintEnd{Wave: p.wave})
 		}
 	}
 }
@@ -150,13 +153,13 @@ func (f *sharedFarm) endSprints() {
 func (f *sharedFarm) sprintsIn(duration int64) (stretches, sprints int) {
 	f.t.Helper()
 	for end := f.now + duration; f.now < end; {
-		before := f.state.steps.open["l"].stretch
+		before := f.state.steps.Open["l"].Stretch
 		f.run(20 * millisecond)
-		h := &f.state.steps.open["l"].stretch
-		if h.number != before.number {
+		h := &f.state.steps.Open["l"].Stretch
+		if h.Number != before.Number {
 			stretches++
 		}
-		if h.sprint.number != before.sprint.number && h.sprint.number != 0 {
+		if h.Sprint.Number != before.Sprint.Number && h.Sprint.Number != 0 {
 			sprints++
 		}
 	}
@@ -185,12 +188,12 @@ func TestSprintStoresOnceForEachChange(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := beginLoop(t, simulation{members: 8, every: hour, sprints: true})
-			f.wantStretchesIn(2*spreadAfter, 0)
+			f.wantStretchesIn(2*loops.SpreadAfter, 0)
 			f.wantKept(4)
-			f.openMap(40, 4*second, x.priority, nil)
-			f.wantStretchesIn(2*spreadAfter, x.stretches)
+			f.openMap(40, 4*record.Second, x.priority, nil)
+			f.wantStretchesIn(2*loops.SpreadAfter, x.stretches)
 			f.wantLayout(x.beside)
-			f.wantStretchesIn(2*spreadAfter, x.stretches) // the map ends
+			f.wantStretchesIn(2*loops.SpreadAfter, x.stretches) // the map ends
 			f.wantLayout(x.after)
 			f.wantNoLoss()
 		})
@@ -198,12 +201,12 @@ func TestSprintStoresOnceForEachChange(t *testing.T) {
 }
 
 func TestSprintSpreadsToJoiningWorkers(t *testing.T) {
-	f := newSharedFarm(t, firmAnchors, 1)
+	f := newSharedFarm(t, since.FirmAnchors, 1)
 	f.openLoop("l", simulation{members: 6, every: hour, sprints: true}, 0)
-	f.run(second)
+	f.run(record.Second)
 	f.join("w1", 1)
 	f.join("w2", 1)
-	f.wantStretchesIn(3*spreadAfter, 1)
+	f.wantStretchesIn(3*loops.SpreadAfter, 1)
 	f.wantLayout("001122")
 }
 
@@ -212,9 +215,9 @@ func TestLongCallsKeepTheirSeats(t *testing.T) {
 		x.members = 8
 		f := beginLoop(t, x)
 		f.openMap(8, hour, -1, nil)
-		for _, takes := range []int64{second - 1, 2 * second, 10 * second} {
+		for _, takes := range []int64{record.Second - 1, 2 * record.Second, 10 * record.Second} {
 			f.takes["l"] = takes
-			f.run(60 * second)
+			f.run(60 * record.Second)
 			f.wantKept(4)
 			f.wantRunning("map", 0)
 		}
@@ -224,13 +227,13 @@ func TestLongCallsKeepTheirSeats(t *testing.T) {
 func TestSprintLeavesEvenItsShareToAHigherPriority(t *testing.T) {
 	f := beginLoop(t, simulation{members: 2, every: hour, sprints: true})
 	f.openMap(8, hour, 1, nil)
-	f.run(second)
+	f.run(record.Second)
 	f.wantRunning("map", 4)
 	f.wantStored(19)
 }
 
 func TestSprintKeepsItsWorkersBusy(t *testing.T) {
-	f := newSharedFarm(t, firmAnchors, 2, 4)
+	f := newSharedFarm(t, since.FirmAnchors, 2, 4)
 	wantBusy := func(want string) {
 		t.Helper()
 		for range 2 {
@@ -241,16 +244,16 @@ func TestSprintKeepsItsWorkersBusy(t *testing.T) {
 		}
 	}
 	f.openLoop("l", simulation{members: 3, every: hour, sprints: true}, 0)
-	f.run(second)
+	f.run(record.Second)
 	f.wantLayout("110")
 	wantBusy("1 2")
-	f.do(&WorkerLost{Worker: "w0", Incarnation: 1})
+	f.do(&record.WorkerLost{Worker: "w0", Incarnation: 1})
 	f.join("w0", 2) // before the leader has noticed the loss
 	wantBusy("1 2")
-	f.submitTaking(hour, &Submit{ID: "other"})
+	f.submitTaking(hour, &record.Submit{ID: "other"})
 	wantBusy("1 3")
-	f.do(&ChangeStep{ID: "l", Change: StopStep})
-	f.run(second)
+	f.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
+	f.run(record.Second)
 	if got := f.state.Worker("w0").Busy() + f.state.Worker("w1").Busy(); got != 1 {
 		t.Errorf("%d slots are busy after the stop", got)
 	}

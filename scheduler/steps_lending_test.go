@@ -11,6 +11,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/wave"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func encodedWork(t *testing.T, w *api.Work) []byte {
@@ -26,7 +28,7 @@ func (s *scene) lentIn(namespace string) *api.Work {
 	s.t.Helper()
 	s.reload()
 	message, w := s.state.Head(namespace), &api.Work{}
-	if message == nil || message.isPart() {
+	if message == nil || message.IsPart() {
 		s.t.Fatalf("the first task of %s is %+v", namespace, message)
 	}
 	if err := proto.Unmarshal(s.state.DraftOf(message).Lent, w); err != nil {
@@ -43,7 +45,7 @@ func TestLoopLendsItsArgumentsAndKeepsFiles(t *testing.T) {
 		s.do(c)
 		s.runToRound(3)
 		s.runIn(trio...)
-		keeps := s.state.Level >= lentToMessages
+		keeps := s.state.Level >= since.LentToMessages
 		if got := s.lentIn("c0"); !proto.Equal(got, &api.Work{Args: args, KeepFiles: keeps, KeepFailedFiles: keeps}) {
 			t.Errorf("the message gets %v", got)
 		}
@@ -58,17 +60,17 @@ func TestPlainStepLendsItsArguments(t *testing.T) {
 		first, other args // of the part in c0, and of the others
 		want         args // in c1
 	}{
-		"equal parts":      {level: lentToMessages, first: common, other: common, want: common},
-		"different parts":  {level: lentToMessages, first: args{"rank": "0"}, other: args{"rank": "1"}, want: args{"rank": "1"}},
-		"only later parts": {level: lentToMessages, other: common, want: common},
-		"only the first":   {level: lentToMessages, first: common},
-		"an earlier level": {level: lentToMessages - 1, first: common, other: common},
+		"equal parts":      {level: since.LentToMessages, first: common, other: common, want: common},
+		"different parts":  {level: since.LentToMessages, first: args{"rank": "0"}, other: args{"rank": "1"}, want: args{"rank": "1"}},
+		"only later parts": {level: since.LentToMessages, other: common, want: common},
+		"only the first":   {level: since.LentToMessages, first: common},
+		"an earlier level": {level: since.LentToMessages - 1, first: common, other: common},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStretchSceneOfLevel(t, c.level).scene
-			s.do(&OpenStep{ID: "a", Group: trio})
+			s.do(&record.OpenStep{ID: "a", Group: trio})
 			for i, args := range []args{c.first, c.other, c.other} {
-				s.do(&Submit{ID: fmt.Sprint("a-", i), Step: "a", Namespace: trio[i], Kind: Run, Body: encodedWork(t, &api.Work{Args: args})})
+				s.do(&record.Submit{ID: fmt.Sprint("a-", i), Step: "a", Namespace: trio[i], Kind: record.Run, Body: encodedWork(t, &api.Work{Args: args})})
 			}
 			s.do(s.logReport("a-0", "c1", "outside"))
 			s.do(s.logReport("a-1"))
@@ -83,17 +85,17 @@ func TestPlainStepLendsItsArguments(t *testing.T) {
 }
 
 func TestLoanOutlastsThePartsAndFollowsAResumption(t *testing.T) {
-	s := newStretchSceneOfLevel(t, lentToMessages).scene
+	s := newStretchSceneOfLevel(t, since.LentToMessages).scene
 	body := func(k string) []byte { return encodedWork(t, &api.Work{Args: map[string]string{"k": k}}) }
-	s.do(&OpenStep{ID: "a", Group: trio[:1]})
-	s.do(&Submit{ID: "a-0", Step: "a", Namespace: "c0", Kind: Run, Body: body("first")})
+	s.do(&record.OpenStep{ID: "a", Group: trio[:1]})
+	s.do(&record.Submit{ID: "a-0", Step: "a", Namespace: "c0", Kind: record.Run, Body: body("first")})
 	s.do(s.logReport("a-0", "c0"))
-	s.do(&PurgeTask{ID: "a-0"})
+	s.do(&record.PurgeTask{ID: "a-0"})
 	if got := s.lentIn("c0").Args["k"]; got != "first" {
 		t.Errorf("the message gets %q", got)
 	}
-	s.end(s.state.Head("c0").ID, Permanent)
-	s.do(&OpenStep{ID: "a", Group: trio[:1], Resume: true, Task: &Submit{Kind: Run, Body: body("second")}})
+	s.end(s.state.Head("c0").ID, record.Permanent)
+	s.do(&record.OpenStep{ID: "a", Group: trio[:1], Resume: true, Task: &record.Submit{Kind: record.Run, Body: body("second")}})
 	if got := s.lentIn("c0").Args["k"]; got != "second" {
 		t.Errorf("the resumed message gets %q", got)
 	}
@@ -101,25 +103,25 @@ func TestLoanOutlastsThePartsAndFollowsAResumption(t *testing.T) {
 
 func TestLoopWithFilesAvoidsSprintsOnEarlierWorkers(t *testing.T) {
 	for _, keepsFiles := range []bool{false, true} {
-		s := newStretchSceneOfLevel(t, lentToMessages)
+		s := newStretchSceneOfLevel(t, since.LentToMessages)
 		c := stretchedLoop(9, false)
 		c.Task.Body = encodedWork(t, &api.Work{KeepFiles: keepsFiles})
 		s.do(c)
-		x, w := s.state.steps.open["l"], *s.state.workers.get("w")
-		if x.mayLoseLetterFiles([]*Worker{&w}, s.state.Level) {
+		x, w := s.state.steps.Open["l"], *s.state.workers.Get("w")
+		if x.MayLoseLetterFiles([]*record.Worker{&w}, s.state.Level) {
 			t.Error("a worker of this release would lose files")
 		}
-		w.Node, w.Has = "", slices.DeleteFunc(slices.Clone(w.Has), func(has string) bool { return has == fmt.Sprint("level:", lentToMessages) })
-		if got := x.mayLoseLetterFiles([]*Worker{&w}, s.state.Level); got != keepsFiles {
+		w.Node, w.Has = "", slices.DeleteFunc(slices.Clone(w.Has), func(has string) bool { return has == fmt.Sprint("level:", since.LentToMessages) })
+		if got := x.MayLoseLetterFiles([]*record.Worker{&w}, s.state.Level); got != keepsFiles {
 			t.Errorf("with keepsFiles=%t, an earlier worker would lose files: %t", keepsFiles, got)
 		}
 	}
 }
 
 func TestStepListsTheMessagesWithFiles(t *testing.T) {
-	for level, want := range map[uint64]string{lentToMessages - 1: "[]", lentToMessages: "[c0 c1 c1]"} {
+	for level, want := range map[uint64]string{since.LentToMessages - 1: "[]", since.LentToMessages: "[c0 c1 c1]"} {
 		s := newStretchSceneOfLevel(t, level).scene
-		s.do(&OpenStep{ID: "a", Group: trio[:2]})
+		s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 		s.part("a", 0)
 		s.part("a", 1)
 		s.do(s.logReport("a-0", "c1", "outside"))
@@ -131,7 +133,7 @@ func TestStepListsTheMessagesWithFiles(t *testing.T) {
 		var receivers []string
 		q := s.state.MessageQueries()
 		for cursor, isFirst := "", true; isFirst || cursor != ""; isFirst = false {
-			var page []*TaskRecord
+			var page []*record.Task
 			page, cursor = q.FilesOfStep("a", cursor, 2)
 			for _, m := range page {
 				receivers = append(receivers, m.Namespace)
@@ -143,7 +145,7 @@ func TestStepListsTheMessagesWithFiles(t *testing.T) {
 		if list, _ := q.FilesOfPart("a-1", "", 9); len(list) != strings.Count(want, "c1") {
 			t.Errorf("at level %d, c1 has %d messages with files", level, len(list))
 		}
-		s.state.Advance(s.state.Clock + Retention + 120*second)
+		s.state.Advance(s.state.Clock + record.Retention + 120*record.Second)
 		s.state.rec.Scan("gf/", "", func(key string, _ []byte) bool {
 			t.Errorf("record %q has outlived its message", key)
 			return true
@@ -152,26 +154,26 @@ func TestStepListsTheMessagesWithFiles(t *testing.T) {
 }
 
 func TestWithheldMessagesCountForTheirReceiver(t *testing.T) {
-	if MaxNamespaceQueue != wave.MaxReceived || MaxLive != wave.MaxSent {
+	if record.MaxNamespaceQueue != wave.MaxReceived || record.MaxLive != wave.MaxSent {
 		t.Error("the workers have other limits")
 	}
-	for level, want := range map[uint64]TaskState{countedWaves - 1: Succeeded, countedWaves: Failed} {
+	for level, want := range map[uint64]record.TaskState{since.CountedWaves - 1: record.Succeeded, since.CountedWaves: record.Failed} {
 		s := newStretchSceneOfLevel(t, level).scene
 		s.do(loopOf(1, false))
 		parts := s.heads()
 		s.do(s.logReport(parts[0].ID, "outside"))
 		s.reload()
-		if got := s.state.steps.withheldFor["outside"]; got != 1 {
+		if got := s.state.steps.WithheldFor["outside"]; got != 1 {
 			t.Fatalf("%d messages are withheld", got)
 		}
-		s.state.steps.withheldFor["outside"] += MaxNamespaceQueue - 2
+		s.state.steps.WithheldFor["outside"] += record.MaxNamespaceQueue - 2
 		s.do(s.logReport(parts[1].ID, "outside"))
-		s.wantState(parts[1].ID, Succeeded)
+		s.wantState(parts[1].ID, record.Succeeded)
 		s.state.Step(s.logReport(parts[2].ID, "outside"))
 		s.wantState(parts[2].ID, want)
 
-		s.do(&Submit{ID: "other", Namespace: "other", Kind: Run})
+		s.do(&record.Submit{ID: "other", Namespace: "other", Kind: record.Run})
 		s.do(s.logReport("other", "outside"))
-		s.wantState("other", Succeeded)
+		s.wantState("other", record.Succeeded)
 	}
 }

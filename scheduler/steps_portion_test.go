@@ -5,12 +5,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // smallPortion sets a limit of memory whose portion has the returned size.
 func (s *scene) smallPortion() int {
 	const bytes = 32 << 10
-	s.do(&SetMemory{Bytes: bytes * portionPart, Node: "n"})
+	s.do(&record.SetMemory{Bytes: bytes * active.PortionPart, Node: "n"})
 	return bytes
 }
 
@@ -28,7 +34,7 @@ func TestLongCodeOfPartsComesInPortions(t *testing.T) {
 			s.wait(1)
 		}
 		for _, part := range s.heads() {
-			s.end(part.ID, Permanent)
+			s.end(part.ID, record.Permanent)
 		}
 	}
 }
@@ -37,35 +43,35 @@ func TestLongCodeOfPartsComesInPortions(t *testing.T) {
 func TestSavedItemsComeInPortions(t *testing.T) {
 	s := newStepScene(t)
 	large := logDelta(strings.Repeat("x", s.smallPortion()))
-	s.do(&OpenStep{ID: "a", Group: trio})
+	s.do(&record.OpenStep{ID: "a", Group: trio})
 	for position, name := range trio {
-		s.do(&Submit{ID: name, Namespace: name, Kind: Patch, Body: large.Encode()})
+		s.do(&record.Submit{ID: name, Namespace: name, Kind: record.Patch, Body: large.Encode()})
 		s.part("a", position)
 		s.do(s.logReport(s.state.Head(name).ID, name))
 		s.wait(1)
 	}
-	report := func(id string) *Complete {
+	report := func(id string) *record.Complete {
 		c := s.logReport(id)
-		c.Delta = Delta{Put: []Item{{Key: "v/halo", Value: []byte("1")}}}
+		c.Delta = record.Delta{Put: []record.Item{{Key: "v/halo", Value: []byte("1")}}}
 		return c
 	}
 	s.do(report("a-0/0"))
-	s.refused(report("a-1/0"), Missing, "")
+	s.refused(report("a-1/0"), record.Missing, "")
 	s.wait(1)
 	s.do(report("a-1/0"))
 }
 
 func TestStepsWakeInPortions(t *testing.T) {
 	s := newStepScene(t)
-	perEntry := s.smallPortion() / stepMemory
+	perEntry := s.smallPortion() / loops.StepMemory
 	for i := range 3 * perEntry {
-		s.do(&OpenStep{ID: fmt.Sprint("idle", i), Group: trio})
+		s.do(&record.OpenStep{ID: fmt.Sprint("idle", i), Group: trio})
 	}
-	s.do(&OpenStep{ID: "a", Group: trio})
+	s.do(&record.OpenStep{ID: "a", Group: trio})
 	s.part("a", 0)
 	s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, 100)...))
-	s.wait(clientPatience)
-	if open := len(s.state.steps.open); open < 2*perEntry {
+	s.wait(record.ClientPatience)
+	if open := len(s.state.steps.Open); open < 2*perEntry {
 		t.Fatalf("one entry leaves only %d steps open", open)
 	}
 	s.part("a", 1) // admits a portion of the messages
@@ -77,37 +83,37 @@ func TestStepsWakeInPortions(t *testing.T) {
 		s.runHeads()
 	}
 	s.wantLog("c1", "> a"+strings.Repeat(" ac0", 100))
-	if open := len(s.state.steps.open); open > 0 {
+	if open := len(s.state.steps.Open); open > 0 {
 		t.Errorf("%d steps stay open", open)
 	}
 }
 
 func TestUndoAndRemovalOfALoopDoNotOverlap(t *testing.T) {
-	for _, order := range [][2]StepChange{{UndoStep, RemoveStep}, {RemoveStep, UndoStep}} {
-		for _, level := range []uint64{separateEnds - 1, separateEnds} {
+	for _, order := range [][2]record.StepChange{{record.UndoStep, record.RemoveStep}, {record.RemoveStep, record.UndoStep}} {
+		for _, level := range []uint64{since.SeparateEnds - 1, since.SeparateEnds} {
 			s := newSceneOfLevel(t, level)
 			code := make([]byte, s.smallPortion())
-			s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
-			s.do(&OpenStep{ID: "a", Group: trio, Rounds: 2, Task: &Submit{Kind: Run, Body: code}})
+			s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
+			s.do(&record.OpenStep{ID: "a", Group: trio, Rounds: 2, Task: &record.Submit{Kind: record.Run, Body: code}})
 			for range trio {
 				s.wait(1)
 			}
-			s.do(&SetMemory{Bytes: portionPart, Node: "n"}) // each entry now ends one part
-			s.do(&ChangeStep{ID: "a", Change: order[0]})
-			second := &ChangeStep{ID: "a", Change: order[1]}
-			if level < separateEnds {
+			s.do(&record.SetMemory{Bytes: active.PortionPart, Node: "n"}) // each entry now ends one part
+			s.do(&record.ChangeStep{ID: "a", Change: order[0]})
+			second := &record.ChangeStep{ID: "a", Change: order[1]}
+			if level < since.SeparateEnds {
 				s.do(second)
 			} else {
-				s.refused(second, Conflict, "try again")
+				s.refused(second, record.Conflict, "try again")
 			}
 			for range 4 * len(trio) {
 				s.wait(1)
 			}
 			winner := order[0]
-			if level < separateEnds {
+			if level < since.SeparateEnds {
 				winner = order[1]
 			}
-			if isRemoved := s.state.StepInfo("a", nil) == nil; isRemoved != (winner == RemoveStep) {
+			if isRemoved := s.state.StepInfo("a", nil) == nil; isRemoved != (winner == record.RemoveStep) {
 				t.Errorf("at level %d, after the changes %v, the loop is removed: %t", level, order, isRemoved)
 			}
 		}
@@ -115,11 +121,11 @@ func TestUndoAndRemovalOfALoopDoNotOverlap(t *testing.T) {
 }
 
 func TestUndoneLoopCanBeRemoved(t *testing.T) {
-	s := newSceneOfLevel(t, separateEnds)
-	s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
-	s.do(&OpenStep{ID: "a", Group: trio, Rounds: 2, Task: &Submit{Kind: Run}})
-	s.do(&ChangeStep{ID: "a", Change: UndoStep})
-	s.do(&ChangeStep{ID: "a", Change: RemoveStep})
+	s := newSceneOfLevel(t, since.SeparateEnds)
+	s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
+	s.do(&record.OpenStep{ID: "a", Group: trio, Rounds: 2, Task: &record.Submit{Kind: record.Run}})
+	s.do(&record.ChangeStep{ID: "a", Change: record.UndoStep})
+	s.do(&record.ChangeStep{ID: "a", Change: record.RemoveStep})
 	if s.state.StepInfo("a", nil) != nil {
 		t.Error("the loop is still there")
 	}
@@ -127,28 +133,28 @@ func TestUndoneLoopCanBeRemoved(t *testing.T) {
 
 // endOrder records the IDs of the tasks that end or are removed.
 type endOrder struct {
-	noObserver
+	retention.NoObserver
 	ids []string
 }
 
-func (o *endOrder) Retained(t *TaskRecord)     { o.ids = append(o.ids, t.ID) }
+func (o *endOrder) Retained(t *record.Task)    { o.ids = append(o.ids, t.ID) }
 func (o *endOrder) Removed(id string, _ int64) { o.ids = append(o.ids, id) }
 
 // Stored logs depend on this order.
 func TestUndoCancelsRepliesBetweenItsRemovals(t *testing.T) {
 	s, part := newBankWithLoop(t)
-	c := Complete{Status: Success}
+	c := record.Complete{Status: record.Success}
 	var requests []string
 	for i := range failuresPerScan + 1 {
-		requests = append(requests, c.ask(fmt.Sprint(part, "/", i), "acct-1", fmt.Sprint("acct-", i+2)).ID)
+		requests = append(requests, ask(&c, fmt.Sprint(part, "/", i), "acct-1", fmt.Sprint("acct-", i+2)).ID)
 	}
 	s.report(part, c)
 	for _, id := range requests {
-		s.report(id, Complete{Status: Permanent, Cause: "call: panic"})
+		s.report(id, record.Complete{Status: record.Permanent, Cause: "call: panic"})
 	}
 	var o endOrder
 	s.state.Observe(&o)
-	s.want(OK, "", &ChangeStep{ID: "l", Change: UndoStep})
+	s.want(record.OK, "", &record.ChangeStep{ID: "l", Change: record.UndoStep})
 	firstReply, lastRequest := slices.Index(o.ids, c.Replies[0]), slices.Index(o.ids, requests[failuresPerScan])
 	if firstReply < 0 || firstReply > lastRequest {
 		t.Errorf("the first reply does not end before the last request is removed: %v", o.ids)

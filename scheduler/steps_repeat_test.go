@@ -3,15 +3,17 @@ package scheduler
 import (
 	"slices"
 	"testing"
+
+	"farm/scheduler/record"
 )
 
 func TestRepeatedStepCorrectsAName(t *testing.T) {
 	s := newStepScene(t)
-	s.do(&OpenStep{ID: "a", Group: []string{"c0", "typo"}})
+	s.do(&record.OpenStep{ID: "a", Group: []string{"c0", "typo"}})
 	s.part("a", 0)
 	s.runHeads()
-	s.refused(&OpenStep{ID: "a", Group: []string{"c1", "c0"}}, Conflict, "belongs to c0")
-	s.do(&OpenStep{ID: "a", Group: trio[:2]})
+	s.refused(&record.OpenStep{ID: "a", Group: []string{"c1", "c0"}}, record.Conflict, "belongs to c0")
+	s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 	s.reload()
 	s.part("a", 1)
 	s.runHeads()
@@ -20,14 +22,14 @@ func TestRepeatedStepCorrectsAName(t *testing.T) {
 
 func TestRepeatedStepExpectsRemovedParts(t *testing.T) {
 	s := newStepScene(t)
-	s.do(&OpenStep{ID: "a", Group: trio})
+	s.do(&record.OpenStep{ID: "a", Group: trio})
 	for i := range trio {
 		s.part("a", i)
 	}
 	s.runHeads()
-	s.state.retention.forgetFinished(s.state.Task("a-0"), s.state.moment())
-	s.state.retention.forgetFinished(s.state.Task("a-1"), s.state.moment())
-	s.do(&OpenStep{ID: "a", Group: trio})
+	s.state.retention.ForgetFinished(s.state.Task("a-0"), s.state.moment())
+	s.state.retention.ForgetFinished(s.state.Task("a-1"), s.state.moment())
+	s.do(&record.OpenStep{ID: "a", Group: trio})
 	if got := s.state.StepDetails("a", nil).Succeeded; !slices.Equal(got, []int{2}) {
 		t.Errorf("the client hears that the parts %v do not run again", got)
 	}
@@ -39,21 +41,21 @@ func TestRepeatedStepExpectsRemovedParts(t *testing.T) {
 }
 
 func TestStepOfAnotherToken(t *testing.T) {
-	for receiver, want := range map[string]Code{"acct-1": OK, "acct-2": Denied} {
+	for receiver, want := range map[string]record.Code{"acct-1": record.OK, "acct-2": record.Denied} {
 		s := newStepBank(t)
 		group := []string{"acct-1"}
 		d := logDelta(">")
-		s.want(OK, "", &Submit{ID: "init", Namespace: "acct-1", Kind: Patch, Body: d.Encode()})
-		s.want(OK, s.ci, &OpenStep{ID: "a", Group: group})
+		s.want(record.OK, "", &record.Submit{ID: "init", Namespace: "acct-1", Kind: record.Patch, Body: d.Encode()})
+		s.want(record.OK, s.ci, &record.OpenStep{ID: "a", Group: group})
 		part := methodCall("a-0", "acct-1", "A.Tick", "")
 		part.Step = "a"
-		s.want(OK, s.ci, part)
+		s.want(record.OK, s.ci, part)
 		s.send("a-0", methodCall("message", receiver, "A.Pay", ""))
-		s.want(want, s.web, &OpenStep{ID: "a", Group: group, Resume: true})
-		s.want(map[Code]Code{OK: Conflict, Denied: Denied}[want], s.web, &ChangeStep{ID: "a", Change: UndoStep})
-		s.report("message", Complete{Status: Permanent})
-		s.want(OK, s.web, &ChangeStep{ID: "a", Change: UndoStep})
-		s.want(map[Code]Code{OK: NotFound, Denied: OK}[want], "", &Retry{ID: "message"})
+		s.want(want, s.web, &record.OpenStep{ID: "a", Group: group, Resume: true})
+		s.want(map[record.Code]record.Code{record.OK: record.Conflict, record.Denied: record.Denied}[want], s.web, &record.ChangeStep{ID: "a", Change: record.UndoStep})
+		s.report("message", record.Complete{Status: record.Permanent})
+		s.want(record.OK, s.web, &record.ChangeStep{ID: "a", Change: record.UndoStep})
+		s.want(map[record.Code]record.Code{record.OK: record.NotFound, record.Denied: record.OK}[want], "", &record.Retry{ID: "message"})
 	}
 }
 
@@ -62,7 +64,7 @@ func TestUndoOfSharedStepStaysWithinThePatterns(t *testing.T) {
 		s := newStepBank(t)
 		group := []string{"acct-1"}
 		d := logDelta(">")
-		s.want(OK, "", &Submit{ID: "init", Namespace: "acct-1", Kind: Patch, Body: d.Encode()})
+		s.want(record.OK, "", &record.Submit{ID: "init", Namespace: "acct-1", Kind: record.Patch, Body: d.Encode()})
 		opener, caller := s.ci, s.ci
 		switch way {
 		case "open":
@@ -70,21 +72,21 @@ func TestUndoOfSharedStepStaysWithinThePatterns(t *testing.T) {
 		case "own": // the message has the token of the deployment
 			opener, caller = s.web, s.web
 		}
-		s.want(OK, opener, &OpenStep{ID: "a", Group: group})
+		s.want(record.OK, opener, &record.OpenStep{ID: "a", Group: group})
 		part := methodCall("a-0", "acct-1", "A.Tick", "")
 		part.Step = "a"
-		s.want(OK, caller, part)
+		s.want(record.OK, caller, part)
 		if way == "resume" {
-			s.want(OK, s.web, &OpenStep{ID: "a", Group: group, Resume: true, Task: methodCall("", "", "A.Tick", "")})
+			s.want(record.OK, s.web, &record.OpenStep{ID: "a", Group: group, Resume: true, Task: methodCall("", "", "A.Tick", "")})
 		}
 		s.send("a-0", methodCall("message", "acct-2", "A.Pay", ""))
-		s.report("message", Complete{Status: Permanent})
+		s.report("message", record.Complete{Status: record.Permanent})
 		if way == "orphan" {
-			s.want(OK, "", &RemoveToken{s.ci})
+			s.want(record.OK, "", &record.RemoveToken{ID: s.ci})
 		}
-		s.want(Denied, s.web, &RemoveTask{ID: "message"})
+		s.want(record.Denied, s.web, &record.RemoveTask{ID: "message"})
 		for _, token := range []string{s.web, ""} {
-			s.want(OK, token, &ChangeStep{ID: "a", Change: UndoStep})
+			s.want(record.OK, token, &record.ChangeStep{ID: "a", Change: record.UndoStep})
 			if stays := s.state.Task("message") != nil; stays != (token == s.web) {
 				t.Errorf("%s: after the undo of token %q, the message has stays=%t", way, token, stays)
 			}
@@ -94,13 +96,13 @@ func TestUndoOfSharedStepStaysWithinThePatterns(t *testing.T) {
 
 func TestLiveStepGrowsAtTheFront(t *testing.T) {
 	s := newStepScene(t)
-	alone := &OpenStep{ID: "a", Group: trio[2:], Watched: true}
+	alone := &record.OpenStep{ID: "a", Group: trio[2:], Watched: true}
 	s.do(alone)
-	s.do(&Submit{ID: "a", Namespace: "c2", Kind: Run, Body: []byte("a"), Step: "a"})
-	s.do(&OpenStep{ID: "a", Group: trio, Watched: true})
+	s.do(&record.Submit{ID: "a", Namespace: "c2", Kind: record.Run, Body: []byte("a"), Step: "a"})
+	s.do(&record.OpenStep{ID: "a", Group: trio, Watched: true})
 	s.reload()
-	s.end("a", Permanent)
-	s.do(&Retry{ID: "a"})
+	s.end("a", record.Permanent)
+	s.do(&record.Retry{ID: "a"})
 	s.do(s.logReport("a", trio...))
 	s.do(alone)
 	s.part("a", 0)
@@ -109,5 +111,5 @@ func TestLiveStepGrowsAtTheFront(t *testing.T) {
 	for _, name := range trio {
 		s.wantLog(name, "> a ac2")
 	}
-	s.refused(&OpenStep{ID: "a", Group: []string{"c0", "new", "c1", "c2"}, Watched: true}, Conflict, "belongs to c1")
+	s.refused(&record.OpenStep{ID: "a", Group: []string{"c0", "new", "c1", "c2"}, Watched: true}, record.Conflict, "belongs to c1")
 }

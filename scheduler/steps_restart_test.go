@@ -5,12 +5,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func (s *scene) put(id, name, key, value string) {
 	s.t.Helper()
-	d := Delta{Put: []Item{{Key: key, Value: []byte(value)}}}
-	s.do(&Submit{ID: id, Namespace: name, Kind: Patch, Body: d.Encode()})
+	d := record.Delta{Put: []record.Item{{Key: key, Value: []byte(value)}}}
+	s.do(&record.Submit{ID: id, Namespace: name, Kind: record.Patch, Body: d.Encode()})
 }
 
 func (s *scene) resetLogs(id string) {
@@ -30,7 +34,7 @@ func (s *scene) runRound() {
 func stoppedLoop(t *testing.T, level uint64) *scene {
 	s := newSceneOfLevel(t, level)
 	s.do(loopOf(3, false))
-	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.runRound()
 	return s
 }
@@ -41,9 +45,9 @@ func (s *scene) wantOverwrites(want string) {
 	s.reload()
 	var got []string
 	for _, name := range trio {
-		for _, v := range markOf(s.state.steps.marksIn(name), s.state.steps.find("l")).variables {
-			if v.culprit() != "" {
-				got = append(got, fmt.Sprintf("%s in %s by task %s", v.key[len(variablePrefix):], name, v.culprit()))
+		for _, v := range loops.MarkOf(s.state.steps.MarksIn(name), s.state.steps.Find("l")).Variables {
+			if v.Culprit() != "" {
+				got = append(got, fmt.Sprintf("%s in %s by task %s", v.Key[len(record.VariablePrefix):], name, v.Culprit()))
 			}
 		}
 	}
@@ -53,7 +57,7 @@ func (s *scene) wantOverwrites(want string) {
 }
 
 func TestMarksHaveOverwrittenVariables(t *testing.T) {
-	s := stoppedLoop(t, restartedScripts)
+	s := stoppedLoop(t, since.RestartedScripts)
 	s.put("parameter", "c0", "v/rate", "2")
 	s.put("function", "c0", "d/relax", "corrected")
 	s.put("same", "c0", "v/log", "> x")
@@ -70,76 +74,76 @@ func TestMarksHaveOverwrittenVariables(t *testing.T) {
 }
 
 func TestLoopRefusesAfterItsSetupHasRunAgain(t *testing.T) {
-	s := stoppedLoop(t, restartedScripts)
+	s := stoppedLoop(t, since.RestartedScripts)
 	s.resetLogs("setup")
 	s.reload()
-	s.refused(loopOf(3, false), Conflict, `task setup-c0 has put the variables of loop l back`)
-	s.refused(loopOf(3, true), Conflict, `"farm ns restore --version 2 c0"`)
+	s.refused(loopOf(3, false), record.Conflict, `task setup-c0 has put the variables of loop l back`)
+	s.refused(loopOf(3, true), record.Conflict, `"farm ns restore --version 2 c0"`)
 	for _, name := range trio {
-		s.do(&Submit{ID: "back-" + name, Namespace: name, Kind: Restore, Body: RestoreBody(2)})
+		s.do(&record.Submit{ID: "back-" + name, Namespace: name, Kind: record.Restore, Body: record.RestoreBody(2)})
 	}
 	s.wantOverwrites("")
 	s.do(loopOf(3, false))
 	s.runAll()
 	s.wantLog("c0", "> x x x")
 
-	s.refused(loopOf(3, false), Duplicate, "")
+	s.refused(loopOf(3, false), record.Duplicate, "")
 	for _, name := range trio {
-		s.do(&Submit{ID: "drop-" + name, Namespace: name, Kind: Drop})
+		s.do(&record.Submit{ID: "drop-" + name, Namespace: name, Kind: record.Drop})
 	}
 	s.wantOverwrites("log in c0 by task drop-c0, log in c1 by task drop-c1, log in c2 by task drop-c2")
 	s.resetLogs("again")
-	s.refused(loopOf(3, false), Conflict, "give the loop a new ID")
+	s.refused(loopOf(3, false), record.Conflict, "give the loop a new ID")
 
 	s.put("phase2", "c0", "v/log", "later work") // a script must get past the loop of an earlier phase
-	s.refused(loopOf(3, false), Duplicate, "")
+	s.refused(loopOf(3, false), record.Duplicate, "")
 }
 
 func TestScriptGetsPastTheResetBetweenItsLoops(t *testing.T) {
-	s := newSceneOfLevel(t, restartedScripts)
+	s := newSceneOfLevel(t, since.RestartedScripts)
 	s.do(loopOf(1, false))
 	s.runAll()
 	s.resetLogs("reset")
-	s.refused(loopOf(1, false), Conflict, "give the loop a new ID")
+	s.refused(loopOf(1, false), record.Conflict, "give the loop a new ID")
 	next := loopOf(1, false)
 	next.ID = "next"
 	s.do(next)
 	for _, part := range s.heads() {
-		s.end(part.ID, Permanent)
+		s.end(part.ID, record.Permanent)
 	}
 	s.reload()
-	s.refused(loopOf(1, false), Duplicate, "")
-	s.refused(loopOf(2, false), Conflict, "give the loop a new ID")
+	s.refused(loopOf(1, false), record.Duplicate, "")
+	s.refused(loopOf(2, false), record.Conflict, "give the loop a new ID")
 }
 
 func TestLoopWithoutANameKeepsNoSetup(t *testing.T) {
-	s := newSceneOfLevel(t, restartedScripts)
+	s := newSceneOfLevel(t, since.RestartedScripts)
 	loop := loopOf(1, false)
 	loop.ID = "01kaaaaaaaaaaaaaaaaaaaaaaa"
 	s.do(loop)
 	s.runAll()
-	s.wait(2 * Retention)
+	s.wait(2 * record.Retention)
 	if s.state.Task("init-c2") != nil {
 		t.Error("the script would skip its setup, and begin a new loop on the results of the last one")
 	}
 }
 
 func TestRunningLoopRemembersItsReset(t *testing.T) {
-	s := newSceneOfLevel(t, restartedScripts)
+	s := newSceneOfLevel(t, since.RestartedScripts)
 	s.do(loopOf(3, false))
 	s.resetLogs("setup") // behind the parts of round 1
 	s.runRound()
 	s.runRound()
 	s.reload()
 	s.wantLog("c0", "> x")
-	s.refused(loopOf(3, false), Conflict, "too late to take back")
+	s.refused(loopOf(3, false), record.Conflict, "too late to take back")
 }
 
 func TestAcceptedResetsDoNotAddUp(t *testing.T) {
-	s := newSceneOfLevel(t, restartedScripts)
+	s := newSceneOfLevel(t, since.RestartedScripts)
 	s.do(loopOf(9, false))
 	for _, name := range trio {
-		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 		s.runRound()
 		s.setLog("reseed-"+name, name)
 		s.reload()
@@ -149,11 +153,11 @@ func TestAcceptedResetsDoNotAddUp(t *testing.T) {
 
 func TestLoopOfLevel9IsNeverRefused(t *testing.T) {
 	for _, raises := range []bool{false, true} {
-		s := stoppedLoop(t, recordedSteps)
+		s := stoppedLoop(t, since.RecordedSteps)
 		if raises {
-			s.do(&RaiseLevel{restartedScripts})
+			s.do(&record.RaiseLevel{Level: since.RestartedScripts})
 			s.do(loopOf(3, false))
-			s.do(&ChangeStep{ID: "l", Change: StopStep})
+			s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 			s.runRound()
 		}
 		for _, name := range trio { // the content before the loop's first change at the new level
@@ -165,16 +169,16 @@ func TestLoopOfLevel9IsNeverRefused(t *testing.T) {
 
 func TestSetupStaysExactlyAsLongAsItsLoop(t *testing.T) {
 	const generated = "01kaaaaaaaaaaaaaaaaaaaaaaa"
-	for _, level := range []uint64{recordedSteps, restartedScripts} {
+	for _, level := range []uint64{since.RecordedSteps, since.RestartedScripts} {
 		s := newSceneOfLevel(t, level)
 		s.setLog(generated, "c0")
 		s.setLog("elsewhere", "other")
-		s.do(&OpenStep{ID: "setup", Group: trio[:1]})
+		s.do(&record.OpenStep{ID: "setup", Group: trio[:1]})
 		s.part("setup", 0)
 		s.runRound()
 		s.do(loopOf(1, false))
 		for _, part := range s.heads() {
-			s.end(part.ID, Success) // a loop needs its setup also where it changes nothing
+			s.end(part.ID, record.Success) // a loop needs its setup also where it changes nothing
 		}
 		s.setLog("later", "c0")
 		ids := []string{"init-c2", "setup-0", generated, "elsewhere", "later"}
@@ -186,18 +190,18 @@ func TestSetupStaysExactlyAsLongAsItsLoop(t *testing.T) {
 				t.Errorf("level %d keeps %q, want %q: %v", level, kept, want, err)
 			}
 		}
-		s.wait(4 * Retention)
-		if level == recordedSteps {
+		s.wait(4 * record.Retention)
+		if level == since.RecordedSteps {
 			wantKept()
 			continue
 		}
 		wantKept("init-c2", "setup-0")
-		s.refused(&OpenStep{ID: "setup", Group: trio[:1]}, Duplicate, "")
-		s.wait(MaxKeep - 4*Retention - 1)
+		s.refused(&record.OpenStep{ID: "setup", Group: trio[:1]}, record.Duplicate, "")
+		s.wait(record.MaxKeep - 4*record.Retention - 1)
 		wantKept("init-c2", "setup-0")
 		s.wait(1)
 		wantKept()
-		if s.state.StepInfo("l", nil) != nil || s.state.steps.marksIn("c0") != nil {
+		if s.state.StepInfo("l", nil) != nil || s.state.steps.MarksIn("c0") != nil {
 			t.Error("the loop or its mark has outlasted the setup")
 		}
 	}
@@ -205,47 +209,47 @@ func TestSetupStaysExactlyAsLongAsItsLoop(t *testing.T) {
 
 func TestInterruptedStepRunsItsCancelledPartsAgain(t *testing.T) {
 	s := newStepScene(t)
-	s.do(&OpenStep{ID: "a", Group: trio})
+	s.do(&record.OpenStep{ID: "a", Group: trio})
 	for position := range trio {
 		s.part("a", position)
 	}
-	s.refused(&ChangeStep{ID: "a", Change: InterruptStep}, Invalid, "unknown change")
-	s.do(&RaiseLevel{restartedScripts})
+	s.refused(&record.ChangeStep{ID: "a", Change: record.InterruptStep}, record.Invalid, "unknown change")
+	s.do(&record.RaiseLevel{Level: since.RestartedScripts})
 	s.do(s.logReport("a-0"))
-	s.end("a-1", Permanent)
+	s.end("a-1", record.Permanent)
 	cancel := func() {
-		s.do(&Cancel{ID: "a-2"})
-		s.end("a-2", Stopped)
+		s.do(&record.Cancel{ID: "a-2"})
+		s.end("a-2", record.Stopped)
 		s.reload()
-		s.do(&OpenStep{ID: "a", Group: trio})
+		s.do(&record.OpenStep{ID: "a", Group: trio})
 	}
-	s.do(&ChangeStep{ID: "a", Change: InterruptStep})
+	s.do(&record.ChangeStep{ID: "a", Change: record.InterruptStep})
 	cancel()
-	s.wantState("a-0", Succeeded)
-	s.wantState("a-1", Failed)
+	s.wantState("a-0", record.Succeeded)
+	s.wantState("a-1", record.Failed)
 	s.part("a", 2)
 
 	cancel() // by an operator
-	s.wantState("a-2", Cancelled)
+	s.wantState("a-2", record.Cancelled)
 }
 
 func TestInterruptedPartThatRunsAtMostOnce(t *testing.T) {
-	for level, isRepeated := range map[uint64]bool{unrepeatedParts - 1: true, unrepeatedParts: false} {
+	for level, isRepeated := range map[uint64]bool{since.UnrepeatedParts - 1: true, since.UnrepeatedParts: false} {
 		s := newSceneOfLevel(t, level)
-		s.do(&SetQueue{Name: "later", Paused: new(true)})
-		s.do(&OpenStep{ID: "a", Group: trio})
-		for position, o := range []TaskOptions{{FailAfterLosses: 1}, {FailAfterLosses: 1, Queue: "later"}, {FailAfterLosses: 2}} {
-			s.do(&Submit{ID: fmt.Sprint("a-", position), Namespace: trio[position], Kind: Run, Step: "a", Options: &o})
+		s.do(&record.SetQueue{Name: "later", Paused: new(true)})
+		s.do(&record.OpenStep{ID: "a", Group: trio})
+		for position, o := range []record.TaskOptions{{FailAfterLosses: 1}, {FailAfterLosses: 1, Queue: "later"}, {FailAfterLosses: 2}} {
+			s.do(&record.Submit{ID: fmt.Sprint("a-", position), Namespace: trio[position], Kind: record.Run, Step: "a", Options: &o})
 		}
-		s.do(&ChangeStep{ID: "a", Change: InterruptStep})
+		s.do(&record.ChangeStep{ID: "a", Change: record.InterruptStep})
 		for _, id := range []string{"a-0", "a-1", "a-2"} {
-			s.do(&Cancel{ID: id})
+			s.do(&record.Cancel{ID: id})
 		}
-		s.end("a-0", Stopped)
-		s.end("a-2", Stopped)
+		s.end("a-0", record.Stopped)
+		s.end("a-2", record.Stopped)
 		for range 2 {
 			s.reload()
-			s.do(&OpenStep{ID: "a", Group: trio})
+			s.do(&record.OpenStep{ID: "a", Group: trio})
 			if isGone := s.state.Task("a-0") == nil; isGone != isRepeated {
 				t.Errorf("at level %d, the part that has begun runs again: %v, want %v", level, isGone, isRepeated)
 			}
@@ -253,7 +257,7 @@ func TestInterruptedPartThatRunsAtMostOnce(t *testing.T) {
 		s.part("a", 1) // no worker has got it
 		s.part("a", 2) // it may run twice
 		if !isRepeated {
-			s.do(&Retry{ID: "a-0"})
+			s.do(&record.Retry{ID: "a-0"})
 		}
 	}
 }
@@ -263,7 +267,7 @@ func failedLoop(t *testing.T, level uint64) *scene {
 	s := newSceneOfLevel(t, level)
 	s.do(loopOf(2, false))
 	s.runRound()
-	s.end(s.state.Head("c1").ID, Permanent)
+	s.end(s.state.Head("c1").ID, record.Permanent)
 	s.runRound()
 	return s
 }
@@ -277,31 +281,31 @@ func TestUndoOfARepairedLoop(t *testing.T) {
 		},
 		"a cell": func(s *scene) { s.call("fix", "c1") },
 		"a step": func(s *scene) {
-			s.do(&OpenStep{ID: "fix", Group: trio})
+			s.do(&record.OpenStep{ID: "fix", Group: trio})
 			for position := range trio {
 				s.part("fix", position)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			undo := &ChangeStep{ID: "l", Change: UndoStep}
-			for _, level := range []uint64{recordedSteps, undoneRepairs} {
+			undo := &record.ChangeStep{ID: "l", Change: record.UndoStep}
+			for _, level := range []uint64{since.RecordedSteps, since.UndoneRepairs} {
 				s := failedLoop(t, level)
 				repair(s)
 				s.runAll()
-				s.refused(undo, Conflict, "the later work of task fix")
+				s.refused(undo, record.Conflict, "the later work of task fix")
 				s.do(loopOf(2, true))
 				s.runAll()
-				if level == recordedSteps {
-					s.refused(undo, Conflict, "later work")
+				if level == since.RecordedSteps {
+					s.refused(undo, record.Conflict, "later work")
 					continue
 				}
 				s.do(undo)
 				for _, name := range trio {
 					s.reload()
-					s.do(&Submit{ID: "undo-" + name, Namespace: name, Kind: Restore, Body: UndoBody("l")})
+					s.do(&record.Submit{ID: "undo-" + name, Namespace: name, Kind: record.Restore, Body: record.UndoBody("l")})
 					s.wantLog(name, ">")
-					if n := s.state.Namespace(name); n.Items != 1 || len(s.state.namespaces.trailOf(n).steps) > 0 {
+					if n := s.state.Namespace(name); n.Items != 1 || len(s.state.namespaces.TrailOf(n).Steps) > 0 {
 						t.Errorf("%s keeps %d items, or its trail", name, n.Items)
 					}
 				}
@@ -314,61 +318,61 @@ func TestUndoOfARepairedLoop(t *testing.T) {
 }
 
 func TestUndoLosesNoWorkThatIsNoRepair(t *testing.T) {
-	s := failedLoop(t, undoneRepairs)
+	s := failedLoop(t, since.UndoneRepairs)
 	s.call("customer", "shop")
 	s.do(s.logReport("customer", "c1"))
 	s.runAll()
 	s.do(loopOf(2, true))
 	s.runAll()
-	s.refused(&ChangeStep{ID: "l", Change: UndoStep}, Conflict, "c1: other work has changed it between the tasks of the loop")
+	s.refused(&record.ChangeStep{ID: "l", Change: record.UndoStep}, record.Conflict, "c1: other work has changed it between the tasks of the loop")
 
-	s = stoppedLoop(t, undoneRepairs)
+	s = stoppedLoop(t, since.UndoneRepairs)
 	s.put("analysis", "c0", "v/mean", "4")
 	s.do(loopOf(3, false))
 	s.runAll()
-	s.refused(&ChangeStep{ID: "l", Change: UndoStep}, Conflict, "c0: other work")
+	s.refused(&record.ChangeStep{ID: "l", Change: record.UndoStep}, record.Conflict, "c0: other work")
 }
 
 func TestLoopLendsItsRetries(t *testing.T) {
-	for level, want := range map[uint64]TaskState{recordedSteps: Failed, lentRetries: Succeeded} {
+	for level, want := range map[uint64]record.TaskState{since.RecordedSteps: record.Failed, since.LentRetries: record.Succeeded} {
 		s := newSceneOfLevel(t, level)
 		loop := loopOf(1, false)
-		loop.Task.Retries, loop.Task.Options = 1, &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}
+		loop.Task.Retries, loop.Task.Options = 1, &record.TaskOptions{Timing: record.Timing{Backoff: record.Second, BackoffMax: record.Second}}
 		s.do(loop)
 		part := s.state.Head("c0").ID
 		s.do(s.logReport(part, "c1"))
 		s.do(s.logReport(s.state.Head("c2").ID, "c1"))
 		s.do(s.logReport(s.state.Head("c1").ID))
-		s.end(part+"/0", Failure)
+		s.end(part+"/0", record.Failure)
 		s.runAll()
-		s.wait(second)
+		s.wait(record.Second)
 		s.runAll()
 		if got := s.state.StepInfo("l", nil).State; got != want {
 			t.Errorf("at level %d the loop is %v, want %v", level, got, want)
 		}
-		if want == Succeeded {
+		if want == record.Succeeded {
 			s.wantLog("c1", "> x xc0 xc2") // the next message waits for the retry
 		}
 	}
 }
 
 func TestResumedMessageWaitsBetweenItsRetries(t *testing.T) {
-	for level, want := range map[uint64]bool{recordedSteps: false, lentRetries: true} {
+	for level, want := range map[uint64]bool{since.RecordedSteps: false, since.LentRetries: true} {
 		s := newSceneOfLevel(t, level)
 		s.do(loopOf(1, false))
 		part := s.state.Head("c0").ID
 		s.do(s.logReport(part, "c1"))
 		s.runRound()
 		message := part + "/0"
-		s.end(message, Failure)
+		s.end(message, record.Failure)
 		resumption := loopOf(1, true)
-		resumption.Task.Retries, resumption.Task.Options = 1, &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}
+		resumption.Task.Retries, resumption.Task.Options = 1, &record.TaskOptions{Timing: record.Timing{Backoff: record.Second, BackoffMax: record.Second}}
 		s.do(resumption)
-		s.end(message, Failure)
+		s.end(message, record.Failure)
 		if waits := s.state.Task(message).NotBefore > s.state.Clock; waits != want {
 			t.Errorf("at level %d the message waits: %v, want %v", level, waits, want)
 		}
-		s.wait(second)
+		s.wait(record.Second)
 		s.runAll()
 		s.wantLog("c1", "> x xc0")
 	}
@@ -378,12 +382,12 @@ func TestCorrectedCodeReplacesAPartWithACheckpoint(t *testing.T) {
 	for _, c := range []struct {
 		level      uint64
 		code, want string
-	}{{recordedSteps, "y", "x"}, {correctedParts, "y", "y"}, {correctedParts, "x", "x"}} {
+	}{{since.RecordedSteps, "y", "x"}, {since.CorrectedParts, "y", "y"}, {since.CorrectedParts, "x", "x"}} {
 		s := newSceneOfLevel(t, c.level)
 		s.do(loopOf(1, false))
 		part := s.state.Head("c0").ID
 		s.do(s.saving(part, 1, "half"))
-		s.end(part, Permanent)
+		s.end(part, record.Permanent)
 		resumption := loopOf(1, true)
 		resumption.Task.Body = []byte(c.code)
 		s.do(resumption)
@@ -401,26 +405,26 @@ func TestLoopContinuesWithoutASkippedMessage(t *testing.T) {
 	part := s.state.Head("c0").ID
 	s.do(s.logReport(part, "typo"))
 	s.runRound()
-	s.end(part+"/0", Permanent)
-	skip := &ChangeStep{ID: part + "/0", Change: SkipMessage}
-	s.refused(skip, Invalid, "unknown change")
-	s.do(&RaiseLevel{skippedMessages})
-	s.refused(&PurgeTask{ID: skip.ID}, Conflict, "--force")
-	s.refused(&ChangeStep{ID: part, Change: SkipMessage}, NotFound, "")
+	s.end(part+"/0", record.Permanent)
+	skip := &record.ChangeStep{ID: part + "/0", Change: record.SkipMessage}
+	s.refused(skip, record.Invalid, "unknown change")
+	s.do(&record.RaiseLevel{Level: since.SkippedMessages})
+	s.refused(&record.PurgeTask{ID: skip.ID}, record.Conflict, "--force")
+	s.refused(&record.ChangeStep{ID: part, Change: record.SkipMessage}, record.NotFound, "")
 	s.reload()
 	s.do(skip)
-	if got := s.state.StepInfo("l", nil).State; got != Succeeded {
+	if got := s.state.StepInfo("l", nil).State; got != record.Succeeded {
 		t.Errorf("the loop is %v", got)
 	}
 }
 
 func TestLoopWithoutATaskIsAProblem(t *testing.T) {
 	s := newStepBank(t) // its level does not pass an empty wave
-	s.want(OK, "", &OpenStep{ID: "l", Group: []string{"acct-1", "acct-2"}, Rounds: 1, Task: methodCall("", "", "A.Tick", "")})
-	c := Complete{Status: Success}
-	c.ask("l/1", "acct-1", "acct-3")
+	s.want(record.OK, "", &record.OpenStep{ID: "l", Group: []string{"acct-1", "acct-2"}, Rounds: 1, Task: methodCall("", "", "A.Tick", "")})
+	c := record.Complete{Status: record.Success}
+	ask(&c, "l/1", "acct-1", "acct-3")
 	s.report(s.state.Head("acct-1").ID, c)
-	s.want(OK, "", &Cancel{ID: "l/1"})
+	s.want(record.OK, "", &record.Cancel{ID: "l/1"})
 	wantProblem := func(want bool) {
 		t.Helper()
 		if got := s.state.StepInfo("l", nil).Blocked; strings.Contains(got, "no task of round 1 can start") != want {
@@ -428,8 +432,8 @@ func TestLoopWithoutATaskIsAProblem(t *testing.T) {
 		}
 	}
 	wantProblem(false)
-	s.report(s.state.Head("acct-2").ID, Complete{Status: Success})
+	s.report(s.state.Head("acct-2").ID, record.Complete{Status: record.Success})
 	wantProblem(true)
-	s.want(OK, "", &RaiseLevel{skippedWaves})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.SkippedWaves})
 	wantProblem(false)
 }

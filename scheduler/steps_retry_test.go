@@ -3,13 +3,16 @@ package scheduler
 import (
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func (s *scene) retryLoop() {
 	s.t.Helper()
 	s.reload()
 	c, r := s.state.RetryOfLoop("l", "")
-	if r.Code != OK {
+	if r.Code != record.OK {
 		s.t.Fatal(r.Detail)
 	}
 	s.do(c)
@@ -29,13 +32,13 @@ func TestRetryOfALoop(t *testing.T) {
 	s.failInRound(4)
 	s.retryLoop()
 	s.runToRound(6)
-	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.runToEnd()
-	s.wantRounds(Cancelled, 6)
-	s.wait(Retention) // a cell needs no program
+	s.wantRounds(record.Cancelled, 6)
+	s.wait(record.Retention) // a cell needs no program
 	s.retryLoop()
 	s.runToEnd()
-	s.wantRounds(Succeeded, 9)
+	s.wantRounds(record.Succeeded, 9)
 	if s.loop().StoreEvery == 0 {
 		t.Error("the retry has ended --store-every")
 	}
@@ -43,12 +46,12 @@ func TestRetryOfALoop(t *testing.T) {
 }
 
 func TestRetryOfALoopNeedsItsTokenAndProgram(t *testing.T) {
-	s := newJournalScene(t, loopJournals, 3, 1)
-	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s := newJournalScene(t, since.LoopJournals, 3, 1)
+	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.runHeads()
-	s.state.steps.open["l"].by = "ann"
+	s.state.steps.Open["l"].By = "ann"
 	s.wantNoRetry("", "another token")
-	s.state.steps.open["l"].by = ""
-	s.wait(Retention)
+	s.state.steps.Open["l"].By = ""
+	s.wait(record.Retention)
 	s.wantNoRetry("", "released its program")
 }

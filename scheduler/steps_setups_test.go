@@ -2,6 +2,9 @@ package scheduler
 
 import (
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 const unnamedTask = "01kaaaaaaaaaaaaaaaaaaaaaaa"
@@ -11,9 +14,9 @@ func (s *scene) emptyLogs(id, code string) {
 	s.t.Helper()
 	for i, name := range trio {
 		task := id + "-" + string(rune('0'+i))
-		s.do(&Submit{ID: task, Namespace: name, Kind: Run, Body: []byte(code)})
+		s.do(&record.Submit{ID: task, Namespace: name, Kind: record.Run, Body: []byte(code)})
 		c := s.logReport(task)
-		c.Delta = Delta{Put: []Item{{Key: "v/log", Value: []byte("empty")}}}
+		c.Delta = record.Delta{Put: []record.Item{{Key: "v/log", Value: []byte("empty")}}}
 		s.do(c)
 	}
 }
@@ -33,35 +36,35 @@ func TestOnlyARepeatedSetupRefusesItsLoop(t *testing.T) {
 		code              string
 		isRefused         bool
 	}{
-		{recordedSetups, recordedSetups, "var log []int", true},
-		{recordedSetups, recordedSetups, "log = nil", false},
-		{recordedSetups - 1, recordedSetups - 1, "log = nil", true},
-		{recordedSetups - 1, recordedSetups, "log = nil", true}, // the mark lacks the setup
+		{since.RecordedSetups, since.RecordedSetups, "var log []int", true},
+		{since.RecordedSetups, since.RecordedSetups, "log = nil", false},
+		{since.RecordedSetups - 1, since.RecordedSetups - 1, "log = nil", true},
+		{since.RecordedSetups - 1, since.RecordedSetups, "log = nil", true}, // the mark lacks the setup
 	} {
 		s := newSceneOfLevel(t, c.begins)
 		s.emptyLogs("setup", "var log []int")
 		s.runLoop("l", 1)
 		if c.continues > c.begins {
-			s.do(&RaiseLevel{c.continues})
+			s.do(&record.RaiseLevel{Level: c.continues})
 		}
 		s.emptyLogs("later", c.code)
 		s.reload()
 		if c.isRefused {
-			s.refused(loopOf(2, false), Conflict, "task later-0 has put the variables of loop l back")
+			s.refused(loopOf(2, false), record.Conflict, "task later-0 has put the variables of loop l back")
 			continue
 		}
-		s.refused(loopOf(1, false), Duplicate, "")
+		s.refused(loopOf(1, false), record.Duplicate, "")
 		s.runLoop("l", 2)
 		s.wantLog("c0", "empty x")
 	}
 }
 
 func TestRepeatedSetOrRemovalRefusesItsLoop(t *testing.T) {
-	s := stoppedLoop(t, recordedSetups)
+	s := stoppedLoop(t, since.RecordedSetups)
 	s.resetLogs("again")
-	s.refused(loopOf(3, false), Conflict, "task again-c0 has put the variables of loop l back")
+	s.refused(loopOf(3, false), record.Conflict, "task again-c0 has put the variables of loop l back")
 
-	s = newSceneOfLevel(t, recordedSetups)
+	s = newSceneOfLevel(t, since.RecordedSetups)
 	s.emptyLogs("setup", "var log []int")
 	s.runLoop("l", 1)
 	for _, name := range trio { // no set has been a part of the setup
@@ -69,14 +72,14 @@ func TestRepeatedSetOrRemovalRefusesItsLoop(t *testing.T) {
 	}
 	s.runLoop("l", 2)
 	for _, name := range trio {
-		s.do(&Submit{ID: "drop-" + name, Namespace: name, Kind: Drop})
+		s.do(&record.Submit{ID: "drop-" + name, Namespace: name, Kind: record.Drop})
 	}
 	s.emptyLogs("again", "var log []int")
-	s.refused(loopOf(3, false), Conflict, "task drop-c0 has put the variables of loop l back")
+	s.refused(loopOf(3, false), record.Conflict, "task drop-c0 has put the variables of loop l back")
 }
 
 func TestSetupOfALaterLoop(t *testing.T) {
-	s := newSceneOfLevel(t, recordedSetups)
+	s := newSceneOfLevel(t, since.RecordedSetups)
 	s.emptyLogs("setup", "var log []int")
 	for i, id := range []string{"monday", "monday", "l", "l"} { // emptying the samples is no setup of the next loop
 		s.runLoop(id, uint64(i+1))
@@ -84,21 +87,21 @@ func TestSetupOfALaterLoop(t *testing.T) {
 	}
 	s.runLoop("l", 5)
 	s.emptyLogs("again", "var log []int")
-	s.refused(loopOf(6, false), Conflict, "task again-0 has put")
+	s.refused(loopOf(6, false), record.Conflict, "task again-0 has put")
 
-	s = newSceneOfLevel(t, recordedSetups) // nor is a last step with an ID
+	s = newSceneOfLevel(t, since.RecordedSetups) // nor is a last step with an ID
 	s.emptyLogs("setup", "var log []int")
 	for _, id := range []string{"monday", "l"} {
 		s.runLoop(id, 1)
 		s.emptyLogs(id+"-last", "log = nil")
 	}
-	s.refused(loopOf(1, false), Duplicate, "")
+	s.refused(loopOf(1, false), record.Duplicate, "")
 
-	s = newSceneOfLevel(t, recordedSetups) // but the reset after a warm-up is one
+	s = newSceneOfLevel(t, since.RecordedSetups) // but the reset after a warm-up is one
 	s.emptyLogs("setup", "var log []int")
 	s.runLoop("warm-up", 1)
 	s.emptyLogs(unnamedTask, "log = nil")
 	s.runLoop("l", 1)
 	s.emptyLogs("again", "log = nil")
-	s.refused(loopOf(2, false), Conflict, "task again-0 has put")
+	s.refused(loopOf(2, false), record.Conflict, "task again-0 has put")
 }

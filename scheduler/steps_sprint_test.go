@@ -10,6 +10,10 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/wave"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // These tests play the leader of the loop "l", which has 30 rounds. Round 1 is ordinary, so its first sprint
@@ -18,7 +22,7 @@ import (
 const sprintedLoopRounds = 30
 
 func newSprintScene(t *testing.T) *stretchScene {
-	s := newStretchSceneOfLevel(t, sprintedRounds)
+	s := newStretchSceneOfLevel(t, since.SprintedRounds)
 	s.maySprint = true
 	t.Cleanup(func() {
 		if err := CheckInvariants(s.state); err != nil {
@@ -37,7 +41,7 @@ func newSprint(t *testing.T) *stretchScene {
 }
 
 // sprint returns the sprint that waits for the leader.
-func (s *stretchScene) sprint() SprintInfo {
+func (s *stretchScene) sprint() record.SprintInfo {
 	s.t.Helper()
 	list := s.state.Sprints(s.now)
 	if len(list) != 1 || list[0].Ended {
@@ -47,13 +51,13 @@ func (s *stretchScene) sprint() SprintInfo {
 }
 
 // progress returns the next command of the leader.
-func (s *stretchScene) progress(round uint64, notes ...SprintNote) *AdvanceSprint {
+func (s *stretchScene) progress(round uint64, notes ...record.SprintNote) *record.AdvanceSprint {
 	s.t.Helper()
 	v := s.sprint()
-	return &AdvanceSprint{Loop: "l", Sprint: v.Number, Serial: v.Told + 1, Round: round, Notes: notes}
+	return &record.AdvanceSprint{Loop: "l", Sprint: v.Number, Serial: v.Told + 1, Round: round, Notes: notes}
 }
 
-func (s *stretchScene) endSprint(round uint64, end SprintEnd) {
+func (s *stretchScene) endSprint(round uint64, end record.SprintEnd) {
 	s.t.Helper()
 	c := s.progress(round)
 	c.End = &end
@@ -65,9 +69,9 @@ func (s *stretchScene) endSprint(round uint64, end SprintEnd) {
 func (s *stretchScene) sprintToSuccess() {
 	s.t.Helper()
 	for s.runToEnd(); len(s.state.Sprints(0)) > 0; s.runToEnd() {
-		s.endSprint(s.loop().Rounds, SprintEnd{Wave: 1})
+		s.endSprint(s.loop().Rounds, record.SprintEnd{Wave: 1})
 	}
-	s.wantRounds(Succeeded, s.loop().Rounds)
+	s.wantRounds(record.Succeeded, s.loop().Rounds)
 }
 
 func (s *stretchScene) wantSprintFrom(round uint64) {
@@ -78,15 +82,15 @@ func (s *stretchScene) wantSprintFrom(round uint64) {
 	}
 }
 
-func noteOf(round, position uint64, isPart bool, o *api.Outcome) SprintNote {
+func noteOf(round, position uint64, isPart bool, o *api.Outcome) record.SprintNote {
 	b, _ := proto.Marshal(o)
-	return SprintNote{Round: round, Position: position, IsPart: isPart, Outcome: b}
+	return record.SprintNote{Round: round, Position: position, IsPart: isPart, Outcome: b}
 }
 
-func (s *stretchScene) wantOutput(token *Token, want string) {
+func (s *stretchScene) wantOutput(token *record.Token, want string) {
 	s.t.Helper()
 	var got []string
-	for _, e := range s.state.Journal("l", token, JournalQuery{Output: true}).Output {
+	for _, e := range s.state.Journal("l", token, record.JournalQuery{Output: true}).Output {
 		got = append(got, fmt.Sprint(e.Round, e.Scope.Namespace, ":", e.Text))
 	}
 	if strings.Join(got, " ") != want {
@@ -107,9 +111,9 @@ func TestSprintHasNoTasks(t *testing.T) {
 			t.Errorf("task %s is kept", task.ID)
 		}
 	}
-	s.wantRounds(Running, 1)
-	s.refused(&ChangeStep{ID: "l", Change: RemoveStep}, Conflict, "still runs")
-	s.refused(&ChangeStep{ID: "l", Change: UndoStep}, Conflict, "still runs")
+	s.wantRounds(record.Running, 1)
+	s.refused(&record.ChangeStep{ID: "l", Change: record.RemoveStep}, record.Conflict, "still runs")
+	s.refused(&record.ChangeStep{ID: "l", Change: record.UndoStep}, record.Conflict, "still runs")
 	s.sprintToSuccess()
 	s.wantLosses(0, "")
 }
@@ -118,7 +122,7 @@ func TestSprintReturnsToTheLogInAnyWave(t *testing.T) {
 	for _, round := range []uint64{2, 3, 9, sprintedLoopRounds} {
 		for last := range uint64(2) {
 			s := newSprint(t)
-			s.endSprint(round, SprintEnd{Wave: last})
+			s.endSprint(round, record.SprintEnd{Wave: last})
 			s.sprintToSuccess()
 			s.wantLosses(0, "")
 		}
@@ -127,13 +131,13 @@ func TestSprintReturnsToTheLogInAnyWave(t *testing.T) {
 
 func TestNextSprintContinuesTheDrafts(t *testing.T) {
 	s := newSprint(t)
-	first, stretch := s.sprint().Number, s.state.steps.open["l"].stretch.number
-	s.endSprint(9, SprintEnd{})
+	first, stretch := s.sprint().Number, s.state.steps.Open["l"].Stretch.Number
+	s.endSprint(9, record.SprintEnd{})
 	s.wantSprintFrom(10)
-	if s.sprint().Number == first || s.state.steps.open["l"].stretch.number != stretch {
+	if s.sprint().Number == first || s.state.steps.Open["l"].Stretch.Number != stretch {
 		t.Errorf("the sprint is %+v", s.sprint())
 	}
-	s.wantRounds(Running, 1)
+	s.wantRounds(record.Running, 1)
 }
 
 func TestLateOpeningReportIsNotTheReportOfItsRound(t *testing.T) {
@@ -143,8 +147,8 @@ func TestLateOpeningReportIsNotTheReportOfItsRound(t *testing.T) {
 	late := s.reportIn("c0")
 	s.do(late)
 	s.runToEnd()
-	s.endSprint(2, SprintEnd{})
-	s.refused(late, Stale, "not the current one")
+	s.endSprint(2, record.SprintEnd{})
+	s.refused(late, record.Stale, "not the current one")
 	s.sprintToSuccess()
 	s.wantLosses(0, "")
 }
@@ -154,28 +158,28 @@ func TestOpeningTaskMustRunNoCode(t *testing.T) {
 	s.do(stretchedLoop(9, false))
 	s.runToRound(2)
 	c := s.reportIn("c0")
-	c.Submits = []*Submit{messageOf(s.state.Head("c0"), "c1", "early")}
-	s.refused(c, Stale, "is lost")
+	c.Submits = []*record.Submit{messageOf(s.state.Head("c0"), "c1", "early")}
+	s.refused(c, record.Stale, "is lost")
 	s.sprintToSuccess()
 	s.wantLosses(1, "has run code")
 }
 
 func TestLoopsThatDoNotSprint(t *testing.T) {
-	limit := func(name string) func(*stretchScene, *OpenStep) {
-		return func(s *stretchScene, c *OpenStep) {
-			c.Task.Options = &TaskOptions{Queue: "sim"}
-			s.do(&SetQueue{Name: name, Concurrency: new(uint32(100))})
+	limit := func(name string) func(*stretchScene, *record.OpenStep) {
+		return func(s *stretchScene, c *record.OpenStep) {
+			c.Task.Options = &record.TaskOptions{Queue: "sim"}
+			s.do(&record.SetQueue{Name: name, Concurrency: new(uint32(100))})
 		}
 	}
-	for name, prepare := range map[string]func(*stretchScene, *OpenStep){
-		"without the flag":         func(_ *stretchScene, c *OpenStep) { c.StoreEvery = 0 },
-		"one round is left":        func(_ *stretchScene, c *OpenStep) { c.Rounds = 2 },
-		"older worker":             func(s *stretchScene, _ *OpenStep) { s.replaceWorker(asMachineOfLevel10) },
+	for name, prepare := range map[string]func(*stretchScene, *record.OpenStep){
+		"without the flag":         func(_ *stretchScene, c *record.OpenStep) { c.StoreEvery = 0 },
+		"one round is left":        func(_ *stretchScene, c *record.OpenStep) { c.Rounds = 2 },
+		"older worker":             func(s *stretchScene, _ *record.OpenStep) { s.replaceWorker(asMachineOfLevel10) },
 		"limit for the parts":      limit("sim"),
-		"limit for their messages": limit(DefaultQueue),
-		"limit for the key": func(s *stretchScene, c *OpenStep) {
-			c.Task.Options = &TaskOptions{Key: "k"}
-			s.do(&SetQueue{Name: DefaultQueue, KeyConcurrency: new(uint32(100))})
+		"limit for their messages": limit(record.DefaultQueue),
+		"limit for the key": func(s *stretchScene, c *record.OpenStep) {
+			c.Task.Options = &record.TaskOptions{Key: "k"}
+			s.do(&record.SetQueue{Name: record.DefaultQueue, KeyConcurrency: new(uint32(100))})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -190,15 +194,15 @@ func TestLoopsThatDoNotSprint(t *testing.T) {
 		s := newStretchScene(t)
 		s.maySprint = true
 		s.do(stretchedLoop(9, false))
-		s.refused(&AdvanceSprint{Loop: "l", Serial: 1, Round: 1}, Stale, "not in that sprint")
+		s.refused(&record.AdvanceSprint{Loop: "l", Serial: 1, Round: 1}, record.Stale, "not in that sprint")
 		s.wantSuccess()
 	})
 }
 
 func TestRoundsThatWouldGainNothingStayInTheLog(t *testing.T) {
-	for name, change := range map[string]func(*Complete){
-		"long calls": func(c *Complete) { c.Duration = longCall },
-		"files":      func(c *Complete) { c.Files = manifestOf("frame") },
+	for name, change := range map[string]func(*record.Complete){
+		"long calls": func(c *record.Complete) { c.Duration = record.LongCall },
+		"files":      func(c *record.Complete) { c.Files = manifestOf("frame") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSprintScene(t)
@@ -220,24 +224,24 @@ func TestSprintFollowsTheStoreForAnOccasionalFile(t *testing.T) {
 	s.do(uploadOf("frame"))
 	s.do(s.loopOfMethods(sprintedLoopRounds))
 	s.runToEnd()
-	s.endSprint(7, SprintEnd{Wave: 1})
+	s.endSprint(7, record.SprintEnd{Wave: 1})
 	c := s.reportIn("c0")
 	c.Files = manifestOf("frame")
 	s.do(c)
 	s.wantSprintFrom(8)
-	s.wantRounds(Running, 7)
+	s.wantRounds(record.Running, 7)
 }
 
 func TestShortSprintsBecomeRarer(t *testing.T) {
 	s := newSprint(t)
 	for _, round := range []uint64{2, 4, 7, 12} {
 		s.wantSprintFrom(round)
-		s.endSprint(round, SprintEnd{})
+		s.endSprint(round, record.SprintEnd{})
 	}
 	s.wantSprintFrom(21)
-	s.endSprint(23, SprintEnd{})
+	s.endSprint(23, record.SprintEnd{})
 	s.wantSprintFrom(24)
-	s.endSprint(24, SprintEnd{})
+	s.endSprint(24, record.SprintEnd{})
 	s.wantSprintFrom(26)
 	s.sprintToSuccess()
 }
@@ -267,8 +271,8 @@ func TestIdleOlderWorkerDelaysASprintByOneRound(t *testing.T) {
 
 func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	s := newSprint(t)
-	x := s.state.steps.open["l"]
-	x.task.Options.Queue = "sim"
+	x := s.state.steps.Open["l"]
+	x.Task.Options.Queue = "sim"
 	for _, row := range []struct {
 		namespaces, queues string
 		hinders            bool
@@ -276,29 +280,29 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 		{"c*", "*", false}, {"c0 c1 c2", "sim default", false}, {"other", "*", false}, {"c0", "default", false},
 		{"c0 c1", "*", true}, {"c*", "sim", true},
 	} {
-		token := &Token{ID: "t", Grant: Grant{Role: RoleWorker, Namespaces: strings.Fields(row.namespaces), Queues: strings.Fields(row.queues)}}
-		tokens := &tokenList{byID: map[string]*Token{"t": token}}
-		if got := tokens.hindersSprint(&Worker{By: "t", Has: []string{"level:11"}}, x); got != row.hinders {
+		token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: strings.Fields(row.namespaces), Queues: strings.Fields(row.queues)}}
+		tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
+		if got := loops.HindersSprint(tokens, &record.Worker{By: "t", Has: []string{"level:11"}}, x); got != row.hinders {
 			t.Errorf("%+v: the result is %v", row, got)
 		}
 	}
 
 	// Such a worker has joined while the opening tasks were waiting.
-	token := &Token{ID: "t", Grant: Grant{Role: RoleWorker, Namespaces: []string{"c0"}, Queues: []string{"*"}}}
-	tokens := &tokenList{byID: map[string]*Token{"t": token}}
+	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: []string{"c0"}, Queues: []string{"*"}}}
+	tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
 	s.state.Worker("w").By = "t"
-	if s.state.holders.canSprint(x, tokens) || s.state.holders.beginSprint(x, tokens, s.now) || x.stretch.phase != lost {
+	if s.state.holders.CanSprint(x, tokens) || s.state.holders.BeginSprint(x, tokens, s.now) || x.Stretch.Phase != record.Lost {
 		t.Error("the sprint begins")
 	}
 	s.state.Worker("w").By = ""
-	s.do(&Tick{})
+	s.do(&record.Tick{})
 }
 
 // giveLoopAToken moves the parts of the loop to the queue "sim", and gives it a token for some queues.
 func (s *stretchScene) giveLoopAToken(queues string) {
-	x := s.state.steps.open["l"]
-	x.by, x.task.Options.Queue = "t", "sim"
-	s.state.access.tokens.put(&Token{ID: "t", Grant: Grant{Role: RoleRun, Namespaces: []string{"c*"}, Queues: []string{queues}}})
+	x := s.state.steps.Open["l"]
+	x.By, x.Task.Options.Queue = "t", "sim"
+	s.state.access.Tokens.Put(&record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: []string{queues}}})
 }
 
 func TestReasonsToEndASprint(t *testing.T) {
@@ -308,27 +312,27 @@ func TestReasonsToEndASprint(t *testing.T) {
 		want  string
 	}{
 		"nothing":              {func(*stretchScene) {}, goesOn},
-		"stop":                 {func(s *stretchScene) { s.do(&ChangeStep{ID: "l", Change: StopStep}) }, withRound},
+		"stop":                 {func(s *stretchScene) { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }, withRound},
 		"other work":           {func(s *stretchScene) { s.call("read", "c1") }, withRound},
 		"work elsewhere":       {func(s *stretchScene) { s.call("read", "other") }, goesOn},
 		"drain":                {func(s *stretchScene) { s.drain("w") }, withRound},
-		"far end":              {func(s *stretchScene) { s.endIn("w", 20*second) }, goesOn},
-		"paused queue":         {func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)}) }, withWave},
-		"new limit":            {func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(9))}) }, withWave},
-		"other queue":          {func(s *stretchScene) { s.do(&SetQueue{Name: "other", Paused: new(true)}) }, goesOn},
-		"full disk":            {func(s *stretchScene) { s.do(&SetFull{Reason: "n1"}) }, withWave},
-		"revoked token":        {func(s *stretchScene) { s.state.steps.open["l"].by = "revoked" }, withWave},
+		"far end":              {func(s *stretchScene) { s.endIn("w", 20*record.Second) }, goesOn},
+		"paused queue":         {func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)}) }, withWave},
+		"new limit":            {func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))}) }, withWave},
+		"other queue":          {func(s *stretchScene) { s.do(&record.SetQueue{Name: "other", Paused: new(true)}) }, goesOn},
+		"full disk":            {func(s *stretchScene) { s.do(&record.SetFull{Reason: "n1"}) }, withWave},
+		"revoked token":        {func(s *stretchScene) { s.state.steps.Open["l"].By = "revoked" }, withWave},
 		"new worker":           {func(s *stretchScene) { s.do(s.worker("spare")) }, goesOn},
 		"token for all queues": {func(s *stretchScene) { s.giveLoopAToken("*") }, goesOn},
 		"token for its parts":  {func(s *stretchScene) { s.giveLoopAToken("sim") }, withWave},
 		"near end, and no entry": {func(s *stretchScene) {
-			s.endIn("w", 20*second)
-			s.now += 18 * second
+			s.endIn("w", 20*record.Second)
+			s.now += 18 * record.Second
 		}, withRound},
 		"end, and slow rounds": {func(s *stretchScene) {
-			s.endIn("w", 20*second)
+			s.endIn("w", 20*record.Second)
 			c := s.progress(3)
-			c.Slowest = 9 * second
+			c.Slowest = 9 * record.Second
 			s.do(c)
 		}, withRound},
 	} {
@@ -349,18 +353,18 @@ func TestSprintKnowsItsLastRoundAndItsTime(t *testing.T) {
 		t.Errorf("the sprint is %+v at %d", v, s.now)
 	}
 	s.wait(interval)
-	s.endSprint(9, SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Wave: 1})
 	s.wantSprintFrom(10)
-	s.wantRounds(Running, 9)
+	s.wantRounds(record.Running, 9)
 }
 
 func TestRoundThatASprintHasBegunCountsForThePace(t *testing.T) {
 	s := newSprint(t)
-	s.wait(7 * second)
-	s.endSprint(9, SprintEnd{Elapsed: 5 * second})
-	s.wait(3 * second)
+	s.wait(7 * record.Second)
+	s.endSprint(9, record.SprintEnd{Elapsed: 5 * record.Second})
+	s.wait(3 * record.Second)
 	s.runToEnd()
-	if got := s.state.steps.open["l"].stretch.pace.round; got != 8*second {
+	if got := s.state.steps.Open["l"].Stretch.Pace.Round; got != 8*record.Second {
 		t.Errorf("a round takes %d", got)
 	}
 }
@@ -372,30 +376,30 @@ func TestDrainDuringASprintCostsNoRound(t *testing.T) {
 	if got := s.unstoredOn("w"); got != len(trio) {
 		t.Errorf("the worker waits for %d drafts", got)
 	}
-	s.endSprint(9, SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Wave: 1})
 	s.runToEnd()
-	s.wantRounds(Running, 9)
+	s.wantRounds(record.Running, 9)
 	s.wantLosses(0, "")
 }
 
 func TestVotesOfASprintEndItsLoop(t *testing.T) {
 	s := newSprint(t)
-	s.endSprint(9, SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Wave: 1})
 	for _, name := range trio {
 		c := s.reportIn(name)
 		c.VotesToStop = true
 		s.do(c)
 	}
 	s.runToEnd()
-	s.wantRounds(Succeeded, 9)
+	s.wantRounds(record.Succeeded, 9)
 }
 
 func TestFailureInASprintNamesItsRound(t *testing.T) {
 	s := newSprint(t)
-	s.endSprint(9, SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Wave: 1})
 	s.do(asFailure(s.reportIn("c1")))
 	s.runToEnd()
-	s.wantRounds(Failed, 1)
+	s.wantRounds(record.Failed, 1)
 	if x := s.state.StepDetails("l", nil); x.FailedRound != 9 || x.Losses != 0 || x.Failed[0].ID != x.CellIDs[1] {
 		t.Errorf("the loop is %+v", x)
 	}
@@ -426,10 +430,10 @@ func TestLossesOfASprint(t *testing.T) {
 			c.Serial++
 			s.do(c)
 		},
-		"miscounted the rounds": func(s *stretchScene) { s.do(s.progress(9, SprintNote{Round: 9, Position: 3})) },
+		"miscounted the rounds": func(s *stretchScene) { s.do(s.progress(9, record.SprintNote{Round: 9, Position: 3})) },
 		"miscounted the rounds since": func(s *stretchScene) {
 			c := s.progress(9)
-			c.End = &SprintEnd{Wave: MaxMessageDepth}
+			c.End = &record.SprintEnd{Wave: record.MaxMessageDepth}
 			s.do(c)
 		},
 	} {
@@ -439,14 +443,14 @@ func TestLossesOfASprint(t *testing.T) {
 			late := s.progress(9)
 			s.state.Effects()
 			lose(s)
-			isDrop := func(e Effect) bool { return e.Kind == SprintDropped && e.Version == late.Sprint }
+			isDrop := func(e record.Effect) bool { return e.Kind == record.SprintDropped && e.Version == late.Sprint }
 			if !slices.ContainsFunc(s.state.Effects(), isDrop) {
 				t.Error("the workers do not learn it")
 			}
-			s.refused(late, Stale, "not in that sprint")
-			s.wantRounds(Running, 1)
+			s.refused(late, record.Stale, "not in that sprint")
+			s.wantRounds(record.Running, 1)
 			s.wantSprintFrom(3)
-			s.refused(late, Stale, "not in that sprint")
+			s.refused(late, record.Stale, "not in that sprint")
 			s.sprintToSuccess()
 			s.wantLosses(1, cause)
 		})
@@ -455,10 +459,10 @@ func TestLossesOfASprint(t *testing.T) {
 
 func TestRestoredFarmRepeatsTheRoundsOfASprint(t *testing.T) {
 	s := newSprint(t)
-	s.do(&FoundCluster{Cluster: "old"})
+	s.do(&record.FoundCluster{Cluster: "old"})
 	s.do(s.progress(8))
 	s.reload()
-	if err := s.state.Refound(&Refounding{Cluster: "new", Taken: s.now, Now: s.now}); err != nil {
+	if err := s.state.Refound(&record.Refounding{Cluster: "new", Taken: s.now, Now: s.now}); err != nil {
 		t.Fatal(err)
 	}
 	s.restartWorker()
@@ -472,7 +476,7 @@ func TestRestoredFarmRepeatsTheRoundsOfASprint(t *testing.T) {
 func TestNotesOfASprintReachTheJournalOnce(t *testing.T) {
 	s := newSprintScene(t)
 	loop := stretchedLoop(9, false)
-	loop.Task.Options = &TaskOptions{Queue: "sim"}
+	loop.Task.Options = &record.TaskOptions{Queue: "sim"}
 	s.do(loop)
 	s.runToEnd()
 	c := s.progress(4,
@@ -481,17 +485,17 @@ func TestNotesOfASprintReachTheJournalOnce(t *testing.T) {
 		noteOf(3, 0, true, &api.Outcome{Value: []byte("3")}),
 		noteOf(3, 0, false, &api.Outcome{Value: []byte("8"), Stdout: []byte("b")}))
 	s.do(c)
-	s.refused(c, Duplicate, "")
+	s.refused(c, record.Duplicate, "")
 	s.wantOutput(nil, "2c0:a 3c0:b")
-	j := s.state.Journal("l", nil, JournalQuery{Series: true})
+	j := s.state.Journal("l", nil, record.JournalQuery{Series: true})
 	if fmt.Sprint(j.SeriesRounds, j.SeriesValues) != "[2 3] [2 3]" || len(j.Warnings) != 1 {
 		t.Errorf("the journal is %+v", j)
 	}
 
 	// The messages have the default queue, like their tasks would.
-	token := &Token{ID: "t", Grant: Grant{Role: RoleRun, Namespaces: []string{"c*"}, Queues: []string{"sim"}}}
+	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: []string{"sim"}}}
 	s.wantOutput(token, "2c0:a")
-	if got := s.state.steps.journals.find(s.state.steps.open["l"].serial).value.scope; !strings.Contains(got, "sim") {
+	if got := s.state.steps.Journals.Find(s.state.steps.Open["l"].Serial).Value.Scope; !strings.Contains(got, "sim") {
 		t.Errorf("the value has the scope %q", got)
 	}
 }
@@ -499,7 +503,7 @@ func TestNotesOfASprintReachTheJournalOnce(t *testing.T) {
 func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 	for unheard, want := range map[string]string{"w": "9c0:note", "other": ""} {
 		s := newSprint(t)
-		s.endSprint(9, SprintEnd{Wave: 1, Unheard: []string{unheard}})
+		s.endSprint(9, record.SprintEnd{Wave: 1, Unheard: []string{unheard}})
 		c := s.reportIn("c0")
 		c.Outcome = noteOf(9, 0, true, &api.Outcome{Value: []byte("9"), Stdout: []byte("told before")}).Outcome
 		c.Notes = [][]byte{noteOf(9, 0, false, &api.Outcome{Stdout: []byte("note")}).Outcome}
@@ -508,7 +512,7 @@ func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 		}
 		s.do(c)
 		s.wantOutput(nil, want)
-		if j := s.state.Journal("l", nil, JournalQuery{}); j.Value != "9" {
+		if j := s.state.Journal("l", nil, record.JournalQuery{}); j.Value != "9" {
 			t.Errorf("the value is %q", j.Value)
 		}
 	}
@@ -516,19 +520,19 @@ func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 
 func TestFullWaveIsExplained(t *testing.T) {
 	s := newSprint(t)
-	s.endSprint(9, SprintEnd{IsFull: true})
-	if list := s.state.Journal("l", nil, JournalQuery{}).Warnings; len(list) != 1 || list[0].Text != fullWaveNotice {
+	s.endSprint(9, record.SprintEnd{IsFull: true})
+	if list := s.state.Journal("l", nil, record.JournalQuery{}).Warnings; len(list) != 1 || list[0].Text != loops.FullWaveNotice {
 		t.Errorf("the warnings are %+v", list)
 	}
 }
 
 func TestRoundsOfASprintEndTheStreakOfStores(t *testing.T) {
 	s := newSprint(t)
-	for i := range uint64(explainedStreak) {
+	for i := range uint64(loops.ExplainedStreak) {
 		s.call(fmt.Sprint("read", i), "c0")
-		s.endSprint(s.sprint().Round+6, SprintEnd{Wave: 1})
-		s.do(&Cancel{ID: fmt.Sprint("read", i)})
-		s.state.steps.open["l"].stretch.wanted = byFiles
+		s.endSprint(s.sprint().Round+6, record.SprintEnd{Wave: 1})
+		s.do(&record.Cancel{ID: fmt.Sprint("read", i)})
+		s.state.steps.Open["l"].Stretch.Wanted = record.ByFiles
 		s.runToEnd()
 	}
 	if x := s.loop(); x.Done != 22 || x.StoresBecause != "" {
@@ -536,23 +540,23 @@ func TestRoundsOfASprintEndTheStreakOfStores(t *testing.T) {
 	}
 }
 
-func (s *stretchScene) reportWithMessages(count int) *Complete {
+func (s *stretchScene) reportWithMessages(count int) *record.Complete {
 	c := s.reportIn("c0")
 	for i := range count {
-		c.Submits = append(c.Submits, &Submit{ID: fmt.Sprint("l/m", i), Namespace: "c1", Kind: Run})
+		c.Submits = append(c.Submits, &record.Submit{ID: fmt.Sprint("l/m", i), Namespace: "c1", Kind: record.Run})
 	}
 	return c
 }
 
 func TestReportOfASprintHasTheMessagesOfManyCalls(t *testing.T) {
-	if maxUndelivered != wave.MaxUndelivered || maxUndeliveredBytes != wave.MaxUndeliveredBytes {
+	if loops.MaxUndelivered != wave.MaxUndelivered || loops.MaxUndeliveredBytes != wave.MaxUndeliveredBytes {
 		t.Error("the workers have other limits")
 	}
 	s := newSprint(t)
-	s.endSprint(9, SprintEnd{Wave: 5})
-	c := s.reportWithMessages(maxBroadcast + 1)
+	s.endSprint(9, record.SprintEnd{Wave: 5})
+	c := s.reportWithMessages(record.MaxBroadcast + 1)
 	for _, message := range c.Submits {
-		message.Body = make([]byte, MaxSubmitBytes/maxBroadcast)
+		message.Body = make([]byte, record.MaxSubmitBytes/record.MaxBroadcast)
 	}
 	s.do(c)
 	if got := s.state.Task("l/m0"); got == nil || got.Depth != 6 {
@@ -562,20 +566,20 @@ func TestReportOfASprintHasTheMessagesOfManyCalls(t *testing.T) {
 
 func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 	const cause = "the messages and the output of namespace c0 in one wave did not fit into the log at once"
-	for detail, report := range map[string]func(*stretchScene) *Complete{
-		"the task submits": func(s *stretchScene) *Complete { return s.reportWithMessages(maxUndelivered + 1) },
-		"it has sent too much": func(s *stretchScene) *Complete {
+	for detail, report := range map[string]func(*stretchScene) *record.Complete{
+		"the task submits": func(s *stretchScene) *record.Complete { return s.reportWithMessages(loops.MaxUndelivered + 1) },
+		"it has sent too much": func(s *stretchScene) *record.Complete {
 			c := s.reportIn("c0")
-			c.Status, c.Oversized, c.Cause = DraftLost, true, "it has sent too much"
+			c.Status, c.Oversized, c.Cause = record.DraftLost, true, "it has sent too much"
 			return c
 		},
 	} {
 		t.Run(detail, func(t *testing.T) {
 			s := newSprint(t)
-			s.endSprint(25, SprintEnd{Wave: 1})
-			s.refused(report(s), Stale, "is lost")
+			s.endSprint(25, record.SprintEnd{Wave: 1})
+			s.refused(report(s), record.Stale, "is lost")
 			s.runToRound(5)
-			s.wantRounds(Running, 4)
+			s.wantRounds(record.Running, 4)
 			if got := s.loop().StoresBecause; got != cause {
 				t.Errorf("the loop stores because %q", got)
 			}
@@ -588,23 +592,23 @@ func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 
 // A process that dies after an hour must not cost many hours of rounds in the log.
 func TestOtherLossesKeepNoRoundsInTheLog(t *testing.T) {
-	for shortage, next := range map[string]uint64{"": 3, "too large": 2 + roundsAfterShortage} {
+	for shortage, next := range map[string]uint64{"": 3, "too large": 2 + record.RoundsAfterShortage} {
 		s := newSprint(t)
-		s.endSprint(25, SprintEnd{Wave: 1})
+		s.endSprint(25, record.SprintEnd{Wave: 1})
 		c := s.reportIn("c0")
-		c.Status, c.Shortage = DraftLost, shortage
-		s.refused(c, Stale, "is lost")
+		c.Status, c.Shortage = record.DraftLost, shortage
+		s.refused(c, record.Stale, "is lost")
 		s.wantSprintFrom(next)
 	}
 }
 
 func TestFullMemoryDoesNotHoldUpTheReportOfASprint(t *testing.T) {
 	s := newSprint(t)
-	s.do(&SetMemory{Bytes: 1, Node: "n1"})
+	s.do(&record.SetMemory{Bytes: 1, Node: "n1"})
 	if !s.sprint().EndsWithRound {
 		t.Error("the sprint goes on")
 	}
-	s.endSprint(9, SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Wave: 1})
 	if x := s.loop(); x.Cells == 0 {
 		t.Errorf("the loop is %+v", x)
 	}

@@ -3,6 +3,8 @@ package scheduler
 import (
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
 )
 
 func TestLoopNamesAStuckTaskOutsideItsGroup(t *testing.T) {
@@ -10,7 +12,7 @@ func TestLoopNamesAStuckTaskOutsideItsGroup(t *testing.T) {
 		s := newStepScene(t)
 		s.do(loopOf(1, false))
 		report := s.logReport(s.heads()[0].ID, receiver)
-		report.Submits[0].Options = &TaskOptions{Needs: []string{"label:mail=1"}}
+		report.Submits[0].Options = &record.TaskOptions{Needs: []string{"label:mail=1"}}
 		s.do(report)
 		s.runHeads()
 		if got := s.state.LoopWaitsFor("l", nil); !strings.Contains(got, report.Submits[0].ID) {

@@ -5,17 +5,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // forEachKindOfRound runs a test with the loop "l" of nine rounds, in the middle of round 3: c0 has run its part.
 func forEachKindOfRound(t *testing.T, test func(*testing.T, *stretchScene)) {
-	for name, prepare := range map[string]func(*stretchScene, *OpenStep){
-		"ordinary rounds":           func(_ *stretchScene, c *OpenStep) { c.StoreEvery = 1 },
-		"a stretch":                 func(*stretchScene, *OpenStep) {},
-		"a store between two waves": func(s *stretchScene, _ *OpenStep) { s.sendsTo = "outside" },
+	for name, prepare := range map[string]func(*stretchScene, *record.OpenStep){
+		"ordinary rounds":           func(_ *stretchScene, c *record.OpenStep) { c.StoreEvery = 1 },
+		"a stretch":                 func(*stretchScene, *record.OpenStep) {},
+		"a store between two waves": func(s *stretchScene, _ *record.OpenStep) { s.sendsTo = "outside" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, loop := newStretchSceneOfLevel(t, steeredLoops), stretchedLoop(9, false)
+			s, loop := newStretchSceneOfLevel(t, since.SteeredLoops), stretchedLoop(9, false)
 			prepare(s, loop)
 			s.do(loop)
 			s.runToRound(3)
@@ -44,7 +48,7 @@ func (s *stretchScene) shownLogs() (logs []string) {
 }
 
 // wantWholeRound checks that all members show the same log, and that it ends with a message.
-func (s *stretchScene) wantWholeRound(*StepInfo) bool {
+func (s *stretchScene) wantWholeRound(*record.StepInfo) bool {
 	s.t.Helper()
 	logs := s.shownLogs()
 	if len(slices.Compact(slices.Clone(logs))) > 1 || logs[0] != logAfter(uint64(strings.Count(logs[0], "m"))) {
@@ -72,7 +76,7 @@ func (s *stretchScene) wantSteering(want ...string) {
 }
 
 func (s *stretchScene) hasCopies() (has bool) {
-	s.state.rec.Scan(shownPrefix, "", func(string, []byte) bool {
+	s.state.rec.Scan(record.ShownPrefix, "", func(string, []byte) bool {
 		has = true
 		return false
 	})
@@ -89,31 +93,31 @@ func TestReadersSeeWholeRounds(t *testing.T) {
 }
 
 func TestReadersSeeNoPartOfALargeStore(t *testing.T) {
-	s := newStretchSceneOfLevel(t, steeredLoops)
+	s := newStretchSceneOfLevel(t, since.SteeredLoops)
 	s.beginInRound(9)
 	s.runToHalfAppliedStore()
 	if _, _, there := s.state.AfterRounds(trio, s.state.Membership).Stored("c0", "v/state"); there {
 		t.Error("readers see a variable of the store")
 	}
 	s.runUntil(s.wantWholeRound)
-	s.wantRounds(Succeeded, 9)
+	s.wantRounds(record.Succeeded, 9)
 }
 
 func TestForkCopiesAWholeRound(t *testing.T) {
 	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
-		s.do(&Submit{ID: "fork", Namespace: "copy", Kind: Fork, Body: ForkBody("c0")})
+		s.do(&record.Submit{ID: "fork", Namespace: "copy", Kind: record.Fork, Body: record.ForkBody("c0")})
 		s.wantLog("copy", logAfter(s.loop().Done))
 	})
 }
 
 // The chunks of a large value stay for its readers, however many versions follow.
 func TestReadersKeepALargeValue(t *testing.T) {
-	s := newStretchSceneOfLevel(t, steeredLoops)
+	s := newStretchSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(2, false))
 	for _, value := range []string{"first", "second"} {
 		s.do(uploadOf(value))
 		c := s.reportIn("c0")
-		c.Delta.Put = append(c.Delta.Put, Item{Key: "v/state", Manifest: ManifestOf(value)})
+		c.Delta.Put = append(c.Delta.Put, record.Item{Key: "v/state", Manifest: ManifestOf(value)})
 		s.do(c)
 		if value == "first" {
 			s.runToRound(2)
@@ -123,8 +127,8 @@ func TestReadersKeepALargeValue(t *testing.T) {
 		t.Errorf("readers see %q", got)
 	}
 	refs := func() uint64 {
-		c, _ := s.state.blobs.chunks.count(ManifestOf("first").Chunks[0])
-		return c.refs
+		c, _ := s.state.blobs.Chunks.Count(ManifestOf("first").Chunks[0])
+		return c.Refs
 	}
 	during := refs()
 	s.runToEnd()
@@ -135,12 +139,12 @@ func TestReadersKeepALargeValue(t *testing.T) {
 
 func TestStepWaitsForAllItsParts(t *testing.T) {
 	forEachKindOfRound(t, func(t *testing.T, s *stretchScene) {
-		s.do(&OpenStep{ID: "up", Group: trio})
+		s.do(&record.OpenStep{ID: "up", Group: trio})
 		s.part("up", 0)
 		s.part("up", 1)
 		s.runToRound(5) // the loop does not wait for the client
 		s.part("up", 2)
-		s.runUntil(func(*StepInfo) bool { return s.state.Task("up-0").State == Succeeded })
+		s.runUntil(func(*record.StepInfo) bool { return s.state.Task("up-0").State == record.Succeeded })
 		s.wantWholeRound(nil)
 		s.runToEnd()
 		s.wantAllLogs(strings.Replace(logAfter(9), "m5", "m5 up", 1))
@@ -150,9 +154,9 @@ func TestStepWaitsForAllItsParts(t *testing.T) {
 
 func TestLoopWaitsForTheMessagesOfAStep(t *testing.T) {
 	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
-		s.do(&OpenStep{ID: "up", Group: trio[:1]})
+		s.do(&record.OpenStep{ID: "up", Group: trio[:1]})
 		s.part("up", 0)
-		s.runUntil(func(*StepInfo) bool { return s.state.Task("up-0").State == Running })
+		s.runUntil(func(*record.StepInfo) bool { return s.state.Task("up-0").State == record.Running })
 		s.call("late", "c1")
 		s.do(s.logReport("up-0", "far"))
 		s.do(s.logReport("up-0/0", "c1"))
@@ -163,13 +167,13 @@ func TestLoopWaitsForTheMessagesOfAStep(t *testing.T) {
 
 func TestStepOfADeadClientChangesNothing(t *testing.T) {
 	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
-		s.do(&OpenStep{ID: "up", Group: trio})
+		s.do(&record.OpenStep{ID: "up", Group: trio})
 		s.part("up", 0)
 		s.runToRound(5)
-		s.wait(steerPatience)
+		s.wait(loops.SteerPatience)
 		s.runToRound(7)
-		s.wantState("up-0", Cancelled)
-		s.do(&OpenStep{ID: "up", Group: trio})
+		s.wantState("up-0", record.Cancelled)
+		s.do(&record.OpenStep{ID: "up", Group: trio})
 		for position := range trio {
 			s.part("up", position)
 		}
@@ -181,8 +185,8 @@ func TestStepOfADeadClientChangesNothing(t *testing.T) {
 // stageRate submits a set of a group for some members.
 func (s *stretchScene) stageRate(names ...string) {
 	for _, name := range names {
-		d := Delta{Put: []Item{{Key: "v/rate", Value: []byte("2")}}}
-		c := &Submit{ID: "set-" + name, Namespace: name, Kind: Patch, Body: d.Encode()}
+		d := record.Delta{Put: []record.Item{{Key: "v/rate", Value: []byte("2")}}}
+		c := &record.Submit{ID: "set-" + name, Namespace: name, Kind: record.Patch, Body: d.Encode()}
 		c.FollowRendezvous("all")
 		s.do(c)
 	}
@@ -190,12 +194,12 @@ func (s *stretchScene) stageRate(names ...string) {
 
 func TestSetsOfAGroupWaitForTheirRendezvous(t *testing.T) {
 	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
-		s.do(Rendezvous("all", "c0"))
+		s.do(record.Rendezvous("all", "c0"))
 		s.stageRate("c0", "c1")
 		s.runToRound(5)
 		s.stageRate("c2")
-		s.do((&Access{}).CommitTask("all"))
-		s.wantState("set-c0", Queued)
+		s.do((&record.Access{}).CommitTask("all"))
+		s.wantState("set-c0", record.Queued)
 		s.wantSuccess()
 		s.wantSteering("before round 6, a set has changed rate in all namespaces")
 	})
@@ -203,10 +207,10 @@ func TestSetsOfAGroupWaitForTheirRendezvous(t *testing.T) {
 
 func TestSetsOfADeadClientChangeNothing(t *testing.T) {
 	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
-		s.do(Rendezvous("all", "c0"))
+		s.do(record.Rendezvous("all", "c0"))
 		s.stageRate("c0", "c1")
-		s.wait(ReservationLease)
-		s.wantState("set-c1", Failed)
+		s.wait(record.ReservationLease)
+		s.wantState("set-c1", record.Failed)
 		s.wantSuccess()
 		s.wantSteering()
 	})
@@ -217,17 +221,17 @@ func TestPauseWaitsForTheNextTryOfASet(t *testing.T) {
 		t.Run(fmt.Sprint(comes), func(t *testing.T) {
 			forEachKindOfRound(t, func(t *testing.T, s *stretchScene) {
 				create := func(id string) {
-					d := Delta{At: s.state.Namespace("c1").Version + 1, Put: []Item{{Key: "v/rate", Value: []byte("2")}}}
-					s.do(&Submit{ID: id, Namespace: "c1", Kind: Patch, Body: d.Encode()})
+					d := record.Delta{At: s.state.Namespace("c1").Version + 1, Put: []record.Item{{Key: "v/rate", Value: []byte("2")}}}
+					s.do(&record.Submit{ID: id, Namespace: "c1", Kind: record.Patch, Body: d.Encode()})
 				}
 				create("set")
 				s.runToEnd()
-				s.wantRounds(Running, 3)
+				s.wantRounds(record.Running, 3)
 				if comes {
 					create("set.1")
-					s.wantState("set.1", Succeeded)
+					s.wantState("set.1", record.Succeeded)
 				} else {
-					s.wait(steerPatience)
+					s.wait(loops.SteerPatience)
 				}
 				s.wantSuccess()
 			})
@@ -236,11 +240,11 @@ func TestPauseWaitsForTheNextTryOfASet(t *testing.T) {
 }
 
 func TestLookCostsNoOrdinaryRound(t *testing.T) {
-	s := newStretchSceneOfLevel(t, steeredLoops)
+	s := newStretchSceneOfLevel(t, since.SteeredLoops)
 	s.beginInRound(3)
 	s.call("look", "c1")
 	s.runToRound(4)
-	s.wantState("look", Succeeded)
+	s.wantState("look", record.Succeeded)
 	if d := s.state.DraftOf(s.state.Head("c0")); d.Stretch == 0 {
 		t.Error("round 4 is an ordinary one")
 	}
@@ -248,20 +252,20 @@ func TestLookCostsNoOrdinaryRound(t *testing.T) {
 
 func TestMemberOfARunningLoopKeepsItsTime(t *testing.T) {
 	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
-		restore := &Submit{ID: "back", Namespace: "c1", Kind: Restore, Body: RestoreBody(1)}
-		s.refused(restore, Conflict, "loop l runs in namespace c1")
-		s.refused(&Submit{ID: "drop", Namespace: "c1", Kind: Drop}, Conflict, "loop l runs in namespace c1")
-		s.do(&OpenStep{ID: "up", Group: trio[:1]})
-		s.refused(&ChangeStep{ID: "up", Change: UndoStep}, Conflict, "loop l runs in namespace c0")
-		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		restore := &record.Submit{ID: "back", Namespace: "c1", Kind: record.Restore, Body: record.RestoreBody(1)}
+		s.refused(restore, record.Conflict, "loop l runs in namespace c1")
+		s.refused(&record.Submit{ID: "drop", Namespace: "c1", Kind: record.Drop}, record.Conflict, "loop l runs in namespace c1")
+		s.do(&record.OpenStep{ID: "up", Group: trio[:1]})
+		s.refused(&record.ChangeStep{ID: "up", Change: record.UndoStep}, record.Conflict, "loop l runs in namespace c0")
+		s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 		s.runToEnd()
 		s.do(restore)
-		s.wantState("back", Succeeded)
+		s.wantState("back", record.Succeeded)
 	})
 }
 
 func TestFailedLoopShowsItsRepair(t *testing.T) {
-	s := newStretchSceneOfLevel(t, steeredLoops)
+	s := newStretchSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(9, false))
 	s.failInRound(3)
 	s.runToEnd()
@@ -270,71 +274,71 @@ func TestFailedLoopShowsItsRepair(t *testing.T) {
 	if got := s.shownLogs()[1]; got != logAfter(2)+" repair" {
 		t.Errorf("readers see %q", got)
 	}
-	s.do(&Submit{ID: "back", Namespace: "c1", Kind: Restore, Body: RestoreBody(s.state.Namespace("c1").Version - 1)})
+	s.do(&record.Submit{ID: "back", Namespace: "c1", Kind: record.Restore, Body: record.RestoreBody(s.state.Namespace("c1").Version - 1)})
 	s.do(ordinaryRounds(9, true))
 	s.runUntil(s.wantWholeRound)
-	s.wantRounds(Succeeded, 9)
+	s.wantRounds(record.Succeeded, 9)
 }
 
 func TestResumedRoundClosesItsGateInABusyEntry(t *testing.T) {
-	s := newStretchSceneOfLevel(t, steeredLoops)
+	s := newStretchSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(9, false))
 	s.failInRound(3)
 	s.runToEnd()
-	s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
+	s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
 	s.state.Step(ordinaryRounds(9, true)) // the new part uses up the portion
-	d := Delta{Put: []Item{{Key: "v/rate", Value: []byte("2")}}}
-	s.state.Step(&Submit{ID: "set", Namespace: "c0", Kind: Patch, Body: d.Encode()})
-	s.wantState("set", Queued)
+	d := record.Delta{Put: []record.Item{{Key: "v/rate", Value: []byte("2")}}}
+	s.state.Step(&record.Submit{ID: "set", Namespace: "c0", Kind: record.Patch, Body: d.Encode()})
+	s.wantState("set", record.Queued)
 }
 
 func TestSetReachesARoundThatWaitsForIt(t *testing.T) {
 	for name, imports := range map[string][]string{"in the group": nil, "perhaps elsewhere": {"switch"}} {
 		t.Run(name, func(t *testing.T) {
-			s, loop := newStretchSceneOfLevel(t, steeredLoops), ordinaryRounds(2, false)
+			s, loop := newStretchSceneOfLevel(t, since.SteeredLoops), ordinaryRounds(2, false)
 			if imports != nil {
-				loop.Task.Options = &TaskOptions{Sharing: importing(imports, nil)}
+				loop.Task.Options = &record.TaskOptions{Sharing: importing(imports, nil)}
 			}
 			loop.Group = trio[:1]
 			s.do(loop)
 			part := s.heads()[0]
-			c := &Complete{Task: part.ID, Attempt: part.Attempt, Worker: part.Worker, Incarnation: part.Incarnation, Epoch: part.Epoch, Status: Blocked}
+			c := &record.Complete{Task: part.ID, Attempt: part.Attempt, Worker: part.Worker, Incarnation: part.Incarnation, Epoch: part.Epoch, Status: record.Blocked}
 			c.BaseVersion = s.state.Namespace("c0").Version
 			if imports != nil {
-				c.Access = &Access{}
+				c.Access = &record.Access{}
 			}
 			s.do(c)
 			s.put("go", "c0", "v/go", "true")
 			if imports != nil {
-				s.wantState("go", Queued)
-				s.wait(clientPatience)
+				s.wantState("go", record.Queued)
+				s.wait(record.ClientPatience)
 			}
-			s.wantState("go", Succeeded)
-			s.wantState(part.ID, Running)
+			s.wantState("go", record.Succeeded)
+			s.wantState(part.ID, record.Running)
 			s.wantSteering("during round 1, a set has changed go in c0")
 		})
 	}
 }
 
 func TestStepReachesAllMembersOfARoundThatWaitsForIt(t *testing.T) {
-	s := newStretchSceneOfLevel(t, steeredLoops)
+	s := newStretchSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(2, false))
 	s.runIn("c1", "c2")
 	waits := s.reportIn("c0")
-	waits.Status, waits.Delta, waits.Submits = Blocked, Delta{}, nil
+	waits.Status, waits.Delta, waits.Submits = record.Blocked, record.Delta{}, nil
 	s.do(waits)
-	s.do(&OpenStep{ID: "up", Group: trio})
+	s.do(&record.OpenStep{ID: "up", Group: trio})
 	s.part("up", 0)
 	s.part("up", 1)
-	s.wantState("up-0", Queued)
+	s.wantState("up-0", record.Queued)
 	s.part("up", 2)
 	for position := range trio {
-		s.wantState(fmt.Sprint("up-", position), Running)
+		s.wantState(fmt.Sprint("up-", position), record.Running)
 	}
 }
 
 // ordinaryRounds is loopOf with an interval that stores each round.
-func ordinaryRounds(rounds uint64, resume bool) *OpenStep {
+func ordinaryRounds(rounds uint64, resume bool) *record.OpenStep {
 	c := loopOf(rounds, resume)
 	c.StoreEvery = 1
 	return c

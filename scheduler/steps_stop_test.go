@@ -1,12 +1,17 @@
 package scheduler
 
-import "testing"
+import (
+	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
 
 // forBothKindsOfRounds runs a test with a loop that stores each round, and with one that has stretches.
-func forBothKindsOfRounds(t *testing.T, test func(s *stretchScene, loop *OpenStep)) {
+func forBothKindsOfRounds(t *testing.T, test func(s *stretchScene, loop *record.OpenStep)) {
 	for name, every := range map[string]int64{"ordinary rounds": 1, "stretches": interval} {
 		t.Run(name, func(t *testing.T) {
-			s := newStretchSceneOfLevel(t, CutRounds)
+			s := newStretchSceneOfLevel(t, since.CutRounds)
 			loop := loopOf(9, false)
 			loop.StoreEvery = every
 			test(s, loop)
@@ -18,26 +23,26 @@ func forBothKindsOfRounds(t *testing.T, test func(s *stretchScene, loop *OpenSte
 }
 
 // ordinaryLoop returns a loop whose interval is shorter than any round.
-func ordinaryLoop() *OpenStep {
+func ordinaryLoop() *record.OpenStep {
 	c := loopOf(9, false)
 	c.StoreEvery = 1
 	return c
 }
 
 // stateAfterCut returns the state of a loop of forBothKindsOfRounds after the cut of a round that has started.
-func stateAfterCut(loop *OpenStep) TaskState {
+func stateAfterCut(loop *record.OpenStep) record.TaskState {
 	if loop.StoreEvery == interval {
-		return Cancelled
+		return record.Cancelled
 	}
-	return Failed
+	return record.Failed
 }
 
-func (s *stretchScene) stopLoop() { s.do(&ChangeStep{ID: "l", Change: StopStep}) }
+func (s *stretchScene) stopLoop() { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }
 
 // cutRound stops the loop twice, and lets the grace pass.
 func (s *stretchScene) cutRound() {
 	s.stopLoop()
-	s.do(&ChangeStep{ID: "l", Change: CutRound})
+	s.do(&record.ChangeStep{ID: "l", Change: record.CutRound})
 	s.reload()
 	s.wait(cutGrace)
 }
@@ -45,34 +50,36 @@ func (s *stretchScene) cutRound() {
 // interruptCancelled lets the worker report that it has interrupted the cancelled tasks.
 func (s *stretchScene) interruptCancelled() {
 	for _, t := range s.heads() {
-		if t.State == Running && t.Cancelling {
+		if t.State == record.Running && t.Cancelling {
 			c := s.logReport(t.ID)
-			c.Status, c.Delta = Stopped, Delta{}
+			c.Status, c.Delta = record.Stopped, record.Delta{}
 			s.do(c)
 		}
 	}
 }
 
-func (s *stretchScene) loseWorker() { s.do(&WorkerLost{Worker: "w", Incarnation: s.incarnation}) }
+func (s *stretchScene) loseWorker() {
+	s.do(&record.WorkerLost{Worker: "w", Incarnation: s.incarnation})
+}
 
 // continueLoop is like "farm task retry".
 func (s *stretchScene) continueLoop() {
 	s.t.Helper()
 	c, r := s.state.RetryOfLoop("l", "")
-	if r.Code != OK {
+	if r.Code != record.OK {
 		s.t.Fatal(r.Detail)
 	}
 	s.do(c)
 }
 
 func TestCutRoundNeedsTheLevel(t *testing.T) {
-	s := newStretchSceneOfLevel(t, CutRounds-1)
+	s := newStretchSceneOfLevel(t, since.CutRounds-1)
 	s.beginInRound(3)
-	s.refused(&ChangeStep{ID: "l", Change: CutRound}, Invalid, "unknown change")
+	s.refused(&record.ChangeStep{ID: "l", Change: record.CutRound}, record.Invalid, "unknown change")
 }
 
 func TestCutKeepsTheRoundsBeforeAHangingOne(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
 		s.do(loop)
 		s.runToRound(5)
 		s.cutRound()
@@ -86,7 +93,7 @@ func TestCutKeepsTheRoundsBeforeAHangingOne(t *testing.T) {
 
 // Each task succeeds before its worker hears of the cancellation, as the messages of an endless exchange do.
 func TestCutReachesTasksThatAriseLater(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
 		s.do(loop)
 		s.runToRound(5)
 		s.cutRound()
@@ -100,13 +107,13 @@ func TestCutReachesTasksThatAriseLater(t *testing.T) {
 }
 
 func TestCutSparesARoundThatEndsSoon(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
 		s.do(loop)
 		s.runToRound(5)
 		s.stopLoop()
-		s.do(&ChangeStep{ID: "l", Change: CutRound})
+		s.do(&record.ChangeStep{ID: "l", Change: record.CutRound})
 		s.runToEnd()
-		s.wantRounds(Cancelled, 5)
+		s.wantRounds(record.Cancelled, 5)
 		s.do(loop)
 		s.wait(cutGrace)
 		s.wantSuccess()
@@ -114,7 +121,7 @@ func TestCutSparesARoundThatEndsSoon(t *testing.T) {
 }
 
 func TestRepeatedStopCutsNothing(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
 		s.do(loop)
 		s.runToRound(5)
 		s.stopLoop()
@@ -122,79 +129,79 @@ func TestRepeatedStopCutsNothing(t *testing.T) {
 		s.wait(cutGrace)
 		s.interruptCancelled()
 		s.runToEnd()
-		s.wantRounds(Cancelled, 5)
+		s.wantRounds(record.Cancelled, 5)
 	})
 }
 
 func TestFurtherStopsLetALoopCatchUp(t *testing.T) {
-	for _, change := range []StepChange{StopStep, CutRound} {
-		s := newStretchSceneOfLevel(t, CutRounds)
+	for _, change := range []record.StepChange{record.StopStep, record.CutRound} {
+		s := newStretchSceneOfLevel(t, since.CutRounds)
 		s.beginInRound(7)
 		s.cutRound()
 		s.runToRound(3)
-		s.do(&ChangeStep{ID: "l", Change: change})
+		s.do(&record.ChangeStep{ID: "l", Change: change})
 		s.runToRound(4)
 		s.wait(cutGrace)
 		s.runToEnd()
-		s.wantRounds(Cancelled, 6)
+		s.wantRounds(record.Cancelled, 6)
 	}
 }
 
 // Random code can hang in a round that has ended before.
 func TestCutWhileALoopCatchesUp(t *testing.T) {
-	s := newStretchSceneOfLevel(t, CutRounds)
+	s := newStretchSceneOfLevel(t, since.CutRounds)
 	s.beginInRound(7)
 	s.cutRound()
 	s.runToRound(5)
 	s.cutRound()
 	s.runToEnd()
-	s.wantRounds(Cancelled, 4)
+	s.wantRounds(record.Cancelled, 4)
 	s.continueLoop()
 	s.wantSuccess()
 }
 
 func TestCutLetsAStoreEnd(t *testing.T) {
-	s := newStretchSceneOfLevel(t, CutRounds)
+	s := newStretchSceneOfLevel(t, since.CutRounds)
 	s.beginInRound(5)
 	s.stopLoop()
 	s.runToStore()
 	s.cutRound()
 	s.interruptCancelled()
 	s.runToEnd()
-	s.wantRounds(Cancelled, 5)
+	s.wantRounds(record.Cancelled, 5)
 	s.wantLosses(0, "")
 }
 
 func TestCutIsRefusedWhileTheLoopCannotStore(t *testing.T) {
-	s := newStretchSceneOfLevel(t, CutRounds)
+	s := newStretchSceneOfLevel(t, since.CutRounds)
 	s.beginInRound(5)
-	s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
-	s.refused(&ChangeStep{ID: "l", Change: CutRound}, Conflict, "farm queue resume default")
+	s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
+	s.refused(&record.ChangeStep{ID: "l", Change: record.CutRound}, record.Conflict, "farm queue resume default")
 }
 
 func TestCutWaitsForTheEndOfASprint(t *testing.T) {
-	s := newStretchSceneOfLevel(t, CutRounds)
+	s := newStretchSceneOfLevel(t, since.CutRounds)
 	s.maySprint = true
 	s.do(stretchedLoop(sprintedLoopRounds, false))
 	s.runToEnd()
 	s.cutRound()
-	s.endSprint(7, SprintEnd{})
+	s.endSprint(7, record.SprintEnd{})
 	s.wantSprintFrom(2)
 	if v := s.sprint(); v.Last != 6 || v.EndsWithRound {
 		t.Fatalf("the loop catches up with the sprint %+v", v)
 	}
-	s.endSprint(6, SprintEnd{Wave: 1})
+	s.endSprint(6, record.SprintEnd{Wave: 1})
 	s.runToEnd()
-	s.wantRounds(Cancelled, 6)
+	s.wantRounds(record.Cancelled, 6)
 }
 
 func TestLoopWithoutAWorkerStopsAtOnce(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
-		loop.Task.Options = &TaskOptions{Needs: []string{"label:gpu"}}
+	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
+		loop.Task.Options = &record.TaskOptions{Needs: []string{"label:gpu"}}
 		s.do(loop)
 		s.stopLoop()
 		s.reload()
-		s.wantRounds(Cancelled, 0)
+		s.wantRounds(record.Cancelled, 0)
 		loop.Task.Options = nil
 		s.do(loop)
 		s.wantSuccess()
@@ -207,7 +214,7 @@ func TestLoopThatHasLostItsWorkerStopsAtItsStoredRound(t *testing.T) {
 		"after the stop":  {(*stretchScene).stopLoop, (*stretchScene).loseWorker},
 	} {
 		t.Run(name, func(t *testing.T) {
-			forBothKindsOfRounds(t, func(s *stretchScene, loop *OpenStep) {
+			forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
 				s.do(loop)
 				s.runToRound(5)
 				stored, part := s.loop().Done, s.state.Head("c0").ID
@@ -215,7 +222,7 @@ func TestLoopThatHasLostItsWorkerStopsAtItsStoredRound(t *testing.T) {
 					event(s)
 				}
 				s.reload()
-				s.wantRounds(Cancelled, stored)
+				s.wantRounds(record.Cancelled, stored)
 				s.restartWorker()
 				s.do(loop)
 				s.runToRound(5)
@@ -230,13 +237,13 @@ func TestLoopThatHasLostItsWorkerStopsAtItsStoredRound(t *testing.T) {
 
 // Some namespaces already show the round, so the loop must not count as stopped between two rounds.
 func TestStopWithoutAWorkerFailsARoundThatIsHalfDone(t *testing.T) {
-	s := newStretchSceneOfLevel(t, CutRounds)
+	s := newStretchSceneOfLevel(t, since.CutRounds)
 	s.do(ordinaryLoop())
 	s.runToRound(5)
 	s.runIn("c0")
 	s.loseWorker()
 	s.stopLoop()
-	if x := s.loop(); x.State != Failed || x.Done != 4 {
+	if x := s.loop(); x.State != record.Failed || x.Done != 4 {
 		t.Fatalf("the loop is %+v", x)
 	}
 	s.restartWorker()
@@ -245,7 +252,7 @@ func TestStopWithoutAWorkerFailsARoundThatIsHalfDone(t *testing.T) {
 }
 
 func TestRoundThatIsHalfDoneOutlastsARestartOfItsWorker(t *testing.T) {
-	s := newStretchSceneOfLevel(t, CutRounds)
+	s := newStretchSceneOfLevel(t, since.CutRounds)
 	s.do(ordinaryLoop())
 	s.runToRound(5)
 	s.runIn("c0")
@@ -253,5 +260,5 @@ func TestRoundThatIsHalfDoneOutlastsARestartOfItsWorker(t *testing.T) {
 	s.loseWorker()
 	s.restartWorker()
 	s.runToEnd()
-	s.wantRounds(Cancelled, 5)
+	s.wantRounds(record.Cancelled, 5)
 }

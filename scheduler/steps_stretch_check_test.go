@@ -3,32 +3,37 @@ package scheduler
 import (
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestStretchesRefuse(t *testing.T) {
 	s := newStepScene(t)
-	s.refused(stretchedLoop(3, false), Invalid, "feature level 10")
-	s.do(&RaiseLevel{storedStretches})
-	for text, change := range map[string]func(*OpenStep){
-		"needs --rounds":   func(c *OpenStep) { c.Rounds, c.Task = 0, nil },
-		"must be positive": func(c *OpenStep) { c.StoreEvery = -1 },
-		"at most 24 hours": func(c *OpenStep) { c.StoreEvery = maxStoreEvery + 1 },
-		"for the network":  func(c *OpenStep) { c.Task.Options = &TaskOptions{Needs: []string{"grant:network"}} },
-		"for writing":      func(c *OpenStep) { c.Task.Options = &TaskOptions{Needs: []string{"grant:write:out"}} },
-		"have no limit":    func(c *OpenStep) { c.Task.Options = &TaskOptions{FailAfterLosses: 1} },
-		"cannot import":    func(c *OpenStep) { c.Task.Options = &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "a"}}}} },
+	s.refused(stretchedLoop(3, false), record.Invalid, "feature level 10")
+	s.do(&record.RaiseLevel{Level: since.StoredStretches})
+	for text, change := range map[string]func(*record.OpenStep){
+		"needs --rounds":   func(c *record.OpenStep) { c.Rounds, c.Task = 0, nil },
+		"must be positive": func(c *record.OpenStep) { c.StoreEvery = -1 },
+		"at most 24 hours": func(c *record.OpenStep) { c.StoreEvery = record.MaxStoreEvery + 1 },
+		"for the network":  func(c *record.OpenStep) { c.Task.Options = &record.TaskOptions{Needs: []string{"grant:network"}} },
+		"for writing":      func(c *record.OpenStep) { c.Task.Options = &record.TaskOptions{Needs: []string{"grant:write:out"}} },
+		"have no limit":    func(c *record.OpenStep) { c.Task.Options = &record.TaskOptions{FailAfterLosses: 1} },
+		"cannot import": func(c *record.OpenStep) {
+			c.Task.Options = &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "a"}}}}
+		},
 	} {
 		c := stretchedLoop(3, false)
 		change(c)
-		s.refused(c, Invalid, text)
+		s.refused(c, record.Invalid, text)
 	}
 }
 
 // wantFailure applies a report, and checks that its task fails for a cause.
-func (s *stretchScene) wantFailure(c *Complete, cause string) {
+func (s *stretchScene) wantFailure(c *record.Complete, cause string) {
 	s.t.Helper()
 	s.do(c)
-	if got := s.wantState(c.Task, Failed).newestCause(); !strings.Contains(got, cause) {
+	if got := s.wantState(c.Task, record.Failed).NewestCause(); !strings.Contains(got, cause) {
 		s.t.Errorf("the cause is %q, want %q", got, cause)
 	}
 }
@@ -42,18 +47,20 @@ func inBothKindsOfRounds(t *testing.T, test func(s *stretchScene, round uint64))
 
 func TestEarlyEffectsFailInEachRound(t *testing.T) {
 	for name, x := range map[string]struct {
-		change func(*Complete)
+		change func(*record.Complete)
 		cause  string
 	}{
-		"a wait":           {func(c *Complete) { c.Status = Blocked }, "cannot wait in farm.Wait"},
-		"a missing import": {func(c *Complete) { c.Status = Incomplete }, "cannot import namespaces"},
-		"an import":        {func(c *Complete) { c.Access = &Access{} }, "cannot import namespaces"},
-		"a delay":          {func(c *Complete) { c.Submits[0].Delay = second }, "cannot set or cancel timers"},
-		"a named timer":    {func(c *Complete) { c.Timers = []TimerChange{{Name: "t"}} }, "cannot set or cancel timers"},
-		"a chosen ID":      {func(c *Complete) { c.Submits[0].ID = "mine" }, "cannot choose the IDs"},
-		"a unique key":     {func(c *Complete) { c.Submits[0].Options = &TaskOptions{Unique: &UniqueKey{Key: "k"}} }, "cannot use unique keys"},
-		"a request":        {func(c *Complete) { c.Replies = []string{c.Submits[0].ID} }, "cannot send requests"},
-		"a task of a job":  {func(c *Complete) { c.Submits[0].Job = "j" }, "cannot add tasks to jobs"},
+		"a wait":           {func(c *record.Complete) { c.Status = record.Blocked }, "cannot wait in farm.Wait"},
+		"a missing import": {func(c *record.Complete) { c.Status = record.Incomplete }, "cannot import namespaces"},
+		"an import":        {func(c *record.Complete) { c.Access = &record.Access{} }, "cannot import namespaces"},
+		"a delay":          {func(c *record.Complete) { c.Submits[0].Delay = record.Second }, "cannot set or cancel timers"},
+		"a named timer":    {func(c *record.Complete) { c.Timers = []record.TimerChange{{Name: "t"}} }, "cannot set or cancel timers"},
+		"a chosen ID":      {func(c *record.Complete) { c.Submits[0].ID = "mine" }, "cannot choose the IDs"},
+		"a unique key": {func(c *record.Complete) {
+			c.Submits[0].Options = &record.TaskOptions{Unique: &record.UniqueKey{Key: "k"}}
+		}, "cannot use unique keys"},
+		"a request":       {func(c *record.Complete) { c.Replies = []string{c.Submits[0].ID} }, "cannot send requests"},
+		"a task of a job": {func(c *record.Complete) { c.Submits[0].Job = "j" }, "cannot add tasks to jobs"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBothKindsOfRounds(t, func(s *stretchScene, round uint64) {
@@ -71,7 +78,7 @@ func TestMemberCannotRemoveItsNamespace(t *testing.T) {
 		s.do(s.loopOfMethods(9))
 		s.runToRound(round)
 		c := s.reportIn("c0")
-		c.Removes, c.Delta = true, Delta{}
+		c.Removes, c.Delta = true, record.Delta{}
 		s.wantFailure(c, "cannot remove its namespaces")
 		s.wantLog("c0", logAfter(s.loop().Done))
 	})
@@ -81,14 +88,14 @@ func TestFailureKeepsItsCauseDespiteEarlyEffects(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(4)
 		c := asFailure(s.reportIn("c0"))
-		c.Submits[0].Delay = second
+		c.Submits[0].Delay = record.Second
 		s.wantFailure(c, "panic: x")
 	})
 }
 
 func TestEarlyEffectsAreAllowedAfterTheLastStretch(t *testing.T) {
 	beforeTheDefault(t, func(_ *testing.T, s *stretchScene) {
-		withChosenID := func() *Complete {
+		withChosenID := func() *record.Complete {
 			c := s.reportIn("c0")
 			c.Submits[0].ID = "mine"
 			return c
@@ -106,11 +113,11 @@ func TestEarlyEffectsAreAllowedOutsideTheGroup(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(4)
 		s.sendsTo = "outside"
-		s.runUntil(func(*StepInfo) bool { return s.state.Head("outside") != nil })
+		s.runUntil(func(*record.StepInfo) bool { return s.state.Head("outside") != nil })
 		c := s.reportIn("outside")
-		c.Submits = []*Submit{{ID: "mine", Namespace: "other", Kind: Run}}
+		c.Submits = []*record.Submit{{ID: "mine", Namespace: "other", Kind: record.Run}}
 		s.do(c)
-		s.wantState("mine", Queued)
+		s.wantState("mine", record.Queued)
 		s.wantSuccess()
 	})
 }

@@ -1,10 +1,16 @@
 package scheduler
 
-import "testing"
+import (
+	"testing"
+
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
 
 // newDefaultScene returns a scene at the level from which each new loop has stretches.
 func newDefaultScene(t *testing.T) *stretchScene {
-	s := newStretchSceneOfLevel(t, defaultStretches)
+	s := newStretchSceneOfLevel(t, since.DefaultStretches)
 	t.Cleanup(func() {
 		if err := CheckInvariants(s.state); err != nil {
 			t.Error(err)
@@ -14,7 +20,7 @@ func newDefaultScene(t *testing.T) *stretchScene {
 }
 
 // reportAlso applies the report of a namespace's first task with a further subtask, and loads the state again.
-func (s *stretchScene) reportAlso(namespace string, subtask *Submit) {
+func (s *stretchScene) reportAlso(namespace string, subtask *record.Submit) {
 	s.t.Helper()
 	c := s.reportIn(namespace)
 	c.Submits = append(c.Submits, subtask)
@@ -30,10 +36,10 @@ func (s *stretchScene) wantNoTask(id string) {
 }
 
 func TestEffectsBeginWithTheStoreOfTheirRound(t *testing.T) {
-	for name, subtask := range map[string]Submit{
-		"a timer":      {ID: "mine", Namespace: "c1", Kind: Run, Delay: 3600 * second},
-		"a chosen ID":  {ID: "mine", Kind: Run, Options: &TaskOptions{Needs: []string{"label:none=1"}}, Delay: second},
-		"a unique key": {ID: "mine", Kind: Run, Delay: second, Options: &TaskOptions{Unique: &UniqueKey{Key: "k", While: WhileQueued}}},
+	for name, subtask := range map[string]record.Submit{
+		"a timer":      {ID: "mine", Namespace: "c1", Kind: record.Run, Delay: 3600 * record.Second},
+		"a chosen ID":  {ID: "mine", Kind: record.Run, Options: &record.TaskOptions{Needs: []string{"label:none=1"}}, Delay: record.Second},
+		"a unique key": {ID: "mine", Kind: record.Run, Delay: record.Second, Options: &record.TaskOptions{Unique: &record.UniqueKey{Key: "k", While: record.WhileQueued}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDefaultScene(t)
@@ -45,10 +51,10 @@ func TestEffectsBeginWithTheStoreOfTheirRound(t *testing.T) {
 			s.wantNoTask("mine")
 			s.wantLog("c1", logAfter(1))
 			s.runIn("c2")
-			s.wantState("mine", Queued)
+			s.wantState("mine", record.Queued)
 			s.wantLog("c1", logAfter(4)+" 5")
 			s.runToRound(8)
-			s.wantRounds(Running, 5)
+			s.wantRounds(record.Running, 5)
 			s.wantSuccess()
 			s.wantLosses(0, "")
 		})
@@ -59,14 +65,14 @@ func TestLossTakesWithheldEffectsBack(t *testing.T) {
 	s := newDefaultScene(t)
 	s.do(loopOf(9, false))
 	s.runToRound(5)
-	s.reportAlso("c1", &Submit{ID: "mine", Kind: Run, Delay: second})
+	s.reportAlso("c1", &record.Submit{ID: "mine", Kind: record.Run, Delay: record.Second})
 	s.loseDraft()
 	s.wantSuccess()
 	s.wantNoTask("mine")
 	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
 		t.Error(err)
 	}
-	s.state.rec.Scan(effectsPrefix, "", func(key string, _ []byte) bool {
+	s.state.rec.Scan(loops.EffectsPrefix, "", func(key string, _ []byte) bool {
 		t.Errorf("the record %q stays", key)
 		return true
 	})
@@ -77,7 +83,7 @@ func TestWithheldMessagesKeepTheirOrder(t *testing.T) {
 	s.do(loopOf(5, false))
 	s.runToRound(5)
 	s.reportAlso("c2", messageOf(s.state.Head("c2"), "c1", "third"))
-	s.reportAlso("c1", &Submit{ID: "mine", Namespace: "c1", Kind: Run, Body: []byte("second")})
+	s.reportAlso("c1", &record.Submit{ID: "mine", Namespace: "c1", Kind: record.Run, Body: []byte("second")})
 	s.runToEnd()
 	s.wantLog("c1", logAfter(5)+" second third")
 }
@@ -87,11 +93,11 @@ func TestEffectThatOtherWorkHasMadeImpossibleFailsItsRound(t *testing.T) {
 	s := newDefaultScene(t)
 	s.do(loopOf(9, false))
 	s.runToRound(5)
-	timer := &Submit{ID: "mine", Kind: Run, Body: []byte("a"), Delay: second}
+	timer := &record.Submit{ID: "mine", Kind: record.Run, Body: []byte("a"), Delay: record.Second}
 	s.reportAlso("c1", timer)
-	s.do(&Submit{ID: "mine", Kind: Run, Body: []byte("b"), Delay: second})
-	s.runUntil(func(x *StepInfo) bool { return x.Done == 4 })
-	s.wantRounds(Running, 4)
+	s.do(&record.Submit{ID: "mine", Kind: record.Run, Body: []byte("b"), Delay: record.Second})
+	s.runUntil(func(x *record.StepInfo) bool { return x.Done == 4 })
+	s.wantRounds(record.Running, 4)
 	c := s.reportIn("c1")
 	c.Submits = append(c.Submits, timer)
 	s.wantFailure(c, "task mine exists")
@@ -108,7 +114,7 @@ func TestRemovalCommitsWithItsRound(t *testing.T) {
 	s.runIn("c1", "c2")
 	s.wantLog("c0", logAfter(1))
 	store := s.reportIn("c0")
-	store.Delta = Delta{}
+	store.Delta = record.Delta{}
 	s.do(store)
 	s.runIn("c1", "c2")
 	if n := s.state.Namespace("c0"); n != nil && n.Exists() {
@@ -120,22 +126,22 @@ func TestRemovalCommitsWithItsRound(t *testing.T) {
 }
 
 func TestSubtaskDependsOnACallOfASprint(t *testing.T) {
-	x := &stepRecord{id: "l"}
-	after := func(id string) *Submit {
-		return &Submit{ID: "l/r1-0-p/2", Options: &TaskOptions{Timing: Timing{After: []string{id}}}}
+	x := &loops.Step{ID: "l"}
+	after := func(id string) *record.Submit {
+		return &record.Submit{ID: "l/r1-0-p/2", Options: &record.TaskOptions{Timing: record.Timing{After: []string{id}}}}
 	}
 	for id, want := range map[string]bool{"l/r1-0-p": true, "l/r1-0-p/1": false, "outside": false} {
-		if got := x.dependsOnCall([]*Submit{{ID: "l/r1-0-p/1"}, after(id)}); got != want {
+		if got := x.DependsOnCall([]*record.Submit{{ID: "l/r1-0-p/1"}, after(id)}); got != want {
 			t.Errorf("%s is a call: %t", id, got)
 		}
 	}
 }
 
 func TestRoundThatNoStretchCanKeepIsAnOrdinaryOne(t *testing.T) {
-	for name, change := range map[string]func(*Complete){
-		"a wait":                        func(c *Complete) { c.Status = Blocked },
-		"code that the worker refuses":  func(c *Complete) { c.Status, c.Undraftable = DraftLost, true },
-		"a removal before own messages": func(c *Complete) { c.Removes, c.Undraftable = true, true },
+	for name, change := range map[string]func(*record.Complete){
+		"a wait":                        func(c *record.Complete) { c.Status = record.Blocked },
+		"code that the worker refuses":  func(c *record.Complete) { c.Status, c.Undraftable = record.DraftLost, true },
+		"a removal before own messages": func(c *record.Complete) { c.Removes, c.Undraftable = true, true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDefaultScene(t)
@@ -143,10 +149,10 @@ func TestRoundThatNoStretchCanKeepIsAnOrdinaryOne(t *testing.T) {
 			s.runToRound(5)
 			c := s.reportIn("c0")
 			change(c)
-			s.refused(c, Stale, "is lost")
+			s.refused(c, record.Stale, "is lost")
 			for round := uint64(5); round <= 9; round++ {
 				s.runToRound(round)
-				s.wantRounds(Running, round-1)
+				s.wantRounds(record.Running, round-1)
 			}
 			s.wantLosses(0, "")
 		})

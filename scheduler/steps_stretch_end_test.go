@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // onPlannedEnds is onEachLevel for the levels at which a planned end costs no round.
 func onPlannedEnds(t *testing.T, test func(*testing.T, *stretchScene)) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
-		if s.state.Level >= plannedEnds {
+		if s.state.Level >= since.PlannedEnds {
 			test(t, s)
 		}
 	})
@@ -19,24 +21,24 @@ func onPlannedEnds(t *testing.T, test func(*testing.T, *stretchScene)) {
 
 func (s *stretchScene) drain(worker string) {
 	s.t.Helper()
-	s.do(&DrainWorker{Worker: worker, Drain: true})
+	s.do(&record.DrainWorker{Worker: worker, Drain: true})
 }
 
 // leave lets a worker end without a further word.
 func (s *stretchScene) leave(worker string) {
 	s.t.Helper()
-	s.do(&WorkerLost{Worker: worker, Incarnation: s.state.Worker(worker).Incarnation, Cause: "its connection broke"})
+	s.do(&record.WorkerLost{Worker: worker, Incarnation: s.state.Worker(worker).Incarnation, Cause: "its connection broke"})
 }
 
 // endIn gives a worker a lifetime.
 func (s *stretchScene) endIn(worker string, lifetime int64) {
 	s.t.Helper()
 	w := s.state.Worker(worker)
-	s.do(&WorkerOffers{Worker: worker, Incarnation: w.Incarnation, Offer: Offer{w.Offer.Amounts, s.now + lifetime}})
+	s.do(&record.WorkerOffers{Worker: worker, Incarnation: w.Incarnation, Offer: record.Offer{Amounts: w.Offer.Amounts, Ends: s.now + lifetime}})
 }
 
 // replaceWorker gives w other properties.
-func (s *stretchScene) replaceWorker(change func(*WorkerUp)) {
+func (s *stretchScene) replaceWorker(change func(*record.WorkerUp)) {
 	s.t.Helper()
 	s.incarnation++
 	c := s.worker("w")
@@ -44,11 +46,11 @@ func (s *stretchScene) replaceWorker(change func(*WorkerUp)) {
 	s.do(c)
 }
 
-func asANode(*WorkerUp) {}
+func asANode(*record.WorkerUp) {}
 
-func asMachine(c *WorkerUp) { c.Node = "" }
+func asMachine(c *record.WorkerUp) { c.Node = "" }
 
-func asMachineOfLevel10(c *WorkerUp) {
+func asMachineOfLevel10(c *record.WorkerUp) {
 	c.Node = ""
 	c.Has = slices.DeleteFunc(c.Has, func(x string) bool { return x == "level:11" })
 }
@@ -71,7 +73,7 @@ func (s *stretchScene) wantHolders(want ...string) {
 // spreadOverThree puts each member on its own worker, and runs the loop until the parts of round 5 are assigned.
 func (s *stretchScene) spreadOverThree() {
 	s.t.Helper()
-	s.replaceWorker(func(c *WorkerUp) { c.Slots = 1 })
+	s.replaceWorker(func(c *record.WorkerUp) { c.Slots = 1 })
 	for _, id := range []string{"x", "y"} {
 		c := s.worker(id)
 		c.Slots = 1
@@ -86,28 +88,28 @@ func (s *stretchScene) runRoundIn(took int64) {
 	s.t.Helper()
 	round := s.loop().RunningRound
 	s.wait(took)
-	s.runUntil(func(x *StepInfo) bool { return x.RunningRound > round || x.Storing })
+	s.runUntil(func(x *record.StepInfo) bool { return x.RunningRound > round || x.Storing })
 }
 
 func TestDrainOfAHolder(t *testing.T) {
-	forEachCase(t, map[string]Command{
-		"by itself":      &DrainWorker{Worker: "w", Drain: true},
-		"by an operator": &OrderWorker{Worker: "w", Order: OrderDrain},
-	}, func(t *testing.T, s *stretchScene, drain Command) {
+	forEachCase(t, map[string]record.Command{
+		"by itself":      &record.DrainWorker{Worker: "w", Drain: true},
+		"by an operator": &record.OrderWorker{Worker: "w", Order: record.OrderDrain},
+	}, func(t *testing.T, s *stretchScene, drain record.Command) {
 		s.beginInRound(5)
 		s.do(s.worker("other"))
 		s.do(drain)
 		s.runIn(trio...)
-		if s.state.Level < plannedEnds {
+		if s.state.Level < since.PlannedEnds {
 			s.wantRepetition("takes no more tasks")
 			return
 		}
 		s.runToRound(6)
-		s.wantRounds(Running, 5)
+		s.wantRounds(record.Running, 5)
 		s.wantHolders("other", "other", "other")
 		s.leave("w")
 		s.runToRound(9)
-		s.wantRounds(Running, 6) // one ordinary round, and then a new stretch
+		s.wantRounds(record.Running, 6) // one ordinary round, and then a new stretch
 		s.wantSuccess()
 		s.wantLosses(0, "")
 	})
@@ -118,13 +120,13 @@ func TestLastWorkerStoresBeforeItLeaves(t *testing.T) {
 		s.beginInRound(5)
 		s.drain("w")
 		s.runIn(trio...)
-		s.do(&Submit{ID: "new", Kind: Run})
+		s.do(&record.Submit{ID: "new", Kind: record.Run})
 		s.runToEnd()
-		s.wantRounds(Running, 5)
+		s.wantRounds(record.Running, 5)
 		if list := s.state.Assigned("w"); len(list) > 0 || s.unstoredOn("w") > 0 {
 			t.Errorf("the worker has %d drafts and the tasks %v", s.unstoredOn("w"), list)
 		}
-		s.do(&Cancel{ID: "new"})
+		s.do(&record.Cancel{ID: "new"})
 		s.leave("w")
 		s.restartWorker()
 		s.wantSuccess()
@@ -158,7 +160,7 @@ func TestHoldersLeaveTogether(t *testing.T) {
 			}
 			s.leave(id)
 		}
-		s.wantRounds(Running, 5)
+		s.wantRounds(record.Running, 5)
 		s.wantLosses(0, "")
 	})
 }
@@ -171,7 +173,7 @@ func TestHoldersLeaveOneAfterAnother(t *testing.T) {
 			round := s.loop().RunningRound
 			s.drain(id)
 			s.runToRound(round + 1)
-			s.wantRounds(Running, round)
+			s.wantRounds(record.Running, round)
 			s.leave(id)
 			s.incarnation++
 			s.do(s.worker(id))
@@ -185,9 +187,9 @@ func TestHoldersLeaveOneAfterAnother(t *testing.T) {
 // The tasks of the other members wait for the single slot here.
 func TestDrainFindsTheWaitingTasksOfDrafts(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
-		s.replaceWorker(func(c *WorkerUp) { c.Offer.CPUs = 1 })
+		s.replaceWorker(func(c *record.WorkerUp) { c.Offer.CPUs = 1 })
 		loop := stretchedLoop(9, false)
-		loop.Task.Options = &TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{CPUs: 1}}}
+		loop.Task.Options = &record.TaskOptions{Requires: &record.Requirements{Amounts: resources.Amounts{CPUs: 1}}}
 		s.do(loop)
 		s.runToRound(5)
 		before := len(s.heads())
@@ -203,11 +205,11 @@ func TestDrainKeepsTheLimitsOfAQueue(t *testing.T) {
 		s.beginInRound(5)
 		s.drain("w")
 		s.join("x", asANode)
-		s.do(&SetQueue{Name: DefaultQueue, Paused: new(true), Concurrency: new(uint32(1))})
+		s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true), Concurrency: new(uint32(1))})
 		s.runToEnd()
 		paused := len(s.heads())
 		s.reload()
-		s.do(&SetQueue{Name: DefaultQueue, Paused: new(false)})
+		s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(false)})
 		if resumed := len(s.heads()); paused != 0 || resumed != 1 {
 			t.Errorf("%d tasks run in the paused queue, and then %d with a limit of 1", paused, resumed)
 		}
@@ -220,9 +222,9 @@ func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.runIn("c0", "c1")
-		s.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
+		s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
 		c := s.reportIn("c2")
-		if s.state.Level >= RequestedStores { // a new message would let the loop store before its wave
+		if s.state.Level >= since.RequestedStores { // a new message would let the loop store before its wave
 			c.Submits = nil
 		}
 		s.do(c)
@@ -231,7 +233,7 @@ func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
 			t.Errorf("the drain waits for %d drafts", drafts)
 		}
 		s.leave("w")
-		s.do(&SetQueue{Name: DefaultQueue, Paused: new(false)})
+		s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(false)})
 		s.restartWorker()
 		s.wantRepetition("the queue was paused")
 	})
@@ -240,11 +242,11 @@ func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
 func TestShortDrainNamesItsRemedy(t *testing.T) {
 	returnPart := func(s *stretchScene) {
 		part := s.state.Head("c1")
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{part.ID, part.Attempt}}})
+		s.do(&record.Return{Worker: "w", Incarnation: s.incarnation, Attempts: []record.AttemptRef{{Task: part.ID, Number: part.Attempt}}})
 	}
 	leave := func(s *stretchScene) { s.leave("w") }
 	for name, x := range map[string]struct {
-		worker func(*WorkerUp)
+		worker func(*record.WorkerUp)
 		end    func(*stretchScene)
 		remedy string
 	}{
@@ -270,7 +272,7 @@ func TestDrainedWorkerThatDiesIsAnOrdinaryLoss(t *testing.T) {
 	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.do(s.worker("other"))
-		s.do(&OrderWorker{Worker: "w", Order: OrderDrain})
+		s.do(&record.OrderWorker{Worker: "w", Order: record.OrderDrain})
 		s.leave("w")
 		s.wantRepetition("was lost or takes no more tasks")
 	})
@@ -282,7 +284,7 @@ func TestFirstTaskOfAStretchLeavesADrainingWorker(t *testing.T) {
 		s.do(s.worker("other"))
 		s.drain("w")
 		part := s.state.Head("c1")
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{part.ID, part.Attempt}}})
+		s.do(&record.Return{Worker: "w", Incarnation: s.incarnation, Attempts: []record.AttemptRef{{Task: part.ID, Number: part.Attempt}}})
 		s.wantHolders("w", "other", "w")
 		s.wantSuccess()
 		s.wantLosses(0, "")
@@ -291,23 +293,23 @@ func TestFirstTaskOfAStretchLeavesADrainingWorker(t *testing.T) {
 
 func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
 	type row struct {
-		worker func(*WorkerUp)
+		worker func(*record.WorkerUp)
 		margin int64
 	}
 	forEachCase(t, map[string]row{
-		"this release":       {asMachine, endMargin},
-		"an earlier release": {asMachineOfLevel10, earlyEndMargin},
+		"this release":       {asMachine, record.EndMargin},
+		"an earlier release": {asMachineOfLevel10, record.EarlyEndMargin},
 	}, func(_ *testing.T, s *stretchScene, x row) {
-		if s.state.Level < plannedEnds {
-			x.margin = earlyEndMargin
+		if s.state.Level < since.PlannedEnds {
+			x.margin = record.EarlyEndMargin
 		}
 		s.replaceWorker(x.worker)
 		s.endIn("w", x.margin)
 		s.beginInRound(5)
-		s.wantRounds(Running, 1)
+		s.wantRounds(record.Running, 1)
 		s.wait(1)
 		s.runToRound(6)
-		s.wantRounds(Running, 5)
+		s.wantRounds(record.Running, 5)
 	})
 }
 
@@ -315,33 +317,33 @@ func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
 func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 	for name, x := range map[string]struct{ round, store, stated, needed int64 }{
 		"long rounds":       {round: 10 * minute, store: 3 * minute, needed: 26 * minute},
-		"a long store":      {round: second / 1000, store: 5 * minute, needed: 10*minute + second/500},
+		"a long store":      {round: record.Second / 1000, store: 5 * minute, needed: 10*minute + record.Second/500},
 		"a stated duration": {stated: minute, needed: minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
 				loop := stretchedLoop(9, false)
-				loop.StoreEvery = maxStoreEvery
-				s.do(&WorkerHost{Worker: "w", Incarnation: s.incarnation, DrainTimeout: 60 * minute})
+				loop.StoreEvery = record.MaxStoreEvery
+				s.do(&record.WorkerHost{Worker: "w", Incarnation: s.incarnation, DrainTimeout: 60 * minute})
 				if x.stated > 0 {
-					loop.Task.Options = &TaskOptions{Requires: &Requirements{Duration: x.stated}}
+					loop.Task.Options = &record.TaskOptions{Requires: &record.Requirements{Duration: x.stated}}
 				}
 				s.do(loop)
 				s.runToRound(2)
-				s.state.steps.open["l"].stretch.wanted = byFiles
+				s.state.steps.Open["l"].Stretch.Wanted = record.ByFiles
 				s.runToStore()
 				s.wait(x.store)
-				s.state.steps.open["l"].stretch.wanted = noCause // or the next round would be an ordinary one
+				s.state.steps.Open["l"].Stretch.Wanted = record.NoCause // or the next round would be an ordinary one
 				s.runToRound(3)
 				s.runRoundIn(x.round)
 
-				s.endIn("w", x.round+x.needed+endMargin)
+				s.endIn("w", x.round+x.needed+record.EndMargin)
 				s.runRoundIn(x.round)
-				s.wantRounds(Running, 2)
-				s.endIn("w", x.round+x.needed+endMargin-1)
+				s.wantRounds(record.Running, 2)
+				s.endIn("w", x.round+x.needed+record.EndMargin-1)
 				s.runRoundIn(x.round)
 				s.runToRound(6)
-				s.wantRounds(Running, 5)
+				s.wantRounds(record.Running, 5)
 			})
 		})
 	}
@@ -355,7 +357,7 @@ func TestNoStretchBeginsThatAWorkerCannotFinish(t *testing.T) {
 		s.endIn(ending, 45*minute)
 		s.runRoundIn(10 * minute)
 		s.runIn("c0")
-		if s.state.Level < plannedEnds {
+		if s.state.Level < since.PlannedEnds {
 			s.wantLog("c0", logAfter(1))
 			return
 		}
@@ -373,7 +375,7 @@ func TestRoundThatDoesNotFitRunsElsewhere(t *testing.T) {
 				s.wait(10 * minute)
 				for _, name := range trio {
 					c := s.reportIn(name)
-					c.Delta.Put = append(c.Delta.Put, Item{Key: "v/state", Value: make([]byte, bytes)})
+					c.Delta.Put = append(c.Delta.Put, record.Item{Key: "v/state", Value: make([]byte, bytes)})
 					s.do(c)
 				}
 				s.runToRound(2)
@@ -384,7 +386,7 @@ func TestRoundThatDoesNotFitRunsElsewhere(t *testing.T) {
 }
 
 func TestEstimateForgetsAnOutlierSlowly(t *testing.T) {
-	if up, down := recentPeak(8, 80), recentPeak(80, 8); up != 80 || down != 70 {
+	if up, down := record.RecentPeak(8, 80), record.RecentPeak(80, 8); up != 80 || down != 70 {
 		t.Errorf("the estimate rises to %d and falls to %d, want 80 and 70", up, down)
 	}
 }
@@ -394,9 +396,9 @@ func TestRisingLevelLetsADrainingWorkerStore(t *testing.T) {
 	s.beginInRound(5)
 	s.drain("w")
 	s.runToEnd()
-	s.do(&RaiseLevel{plannedEnds})
+	s.do(&record.RaiseLevel{Level: since.PlannedEnds})
 	s.runToEnd()
-	s.wantRounds(Running, 5)
+	s.wantRounds(record.Running, 5)
 }
 
 func TestEndOfAWorkerThatGetsNoMemberDelaysNoStretch(t *testing.T) {
@@ -408,13 +410,13 @@ func TestEndOfAWorkerThatGetsNoMemberDelaysNoStretch(t *testing.T) {
 				loop := stretchedLoop(9, false)
 				if !drains {
 					other.Has = slices.DeleteFunc(other.Has, func(x string) bool { return x == "label:disk=ssd" })
-					loop.Task.Options = &TaskOptions{Needs: []string{"label:disk=ssd"}}
+					loop.Task.Options = &record.TaskOptions{Needs: []string{"label:disk=ssd"}}
 				}
 				s.do(other)
-				s.do(&DrainWorker{Worker: "other", Drain: drains})
+				s.do(&record.DrainWorker{Worker: "other", Drain: drains})
 				s.do(loop)
 				s.runToRound(5)
-				s.wantRounds(Running, 1)
+				s.wantRounds(record.Running, 1)
 			})
 		})
 	}
@@ -424,18 +426,18 @@ func TestDrainWhileTheDisksAreFull(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.drain("w")
-		s.do(&SetFull{Reason: "the disks are full"})
+		s.do(&record.SetFull{Reason: "the disks are full"})
 		s.runIn(trio...)
-		if s.state.Level >= RequestedStores {
+		if s.state.Level >= since.RequestedStores {
 			s.runToEnd()
-			s.wantRounds(Running, 5)
+			s.wantRounds(record.Running, 5)
 		}
 		if list := s.heads(); len(list) > 0 {
 			t.Errorf("task %s runs", list[0].ID)
 		}
-		s.do(&SetFull{})
+		s.do(&record.SetFull{})
 		s.runToEnd()
-		s.wantRounds(Running, 5)
+		s.wantRounds(record.Running, 5)
 	})
 }
 
@@ -445,9 +447,9 @@ func TestReturnForALackingNamespaceBlamesNoTimeout(t *testing.T) {
 		s.beginInRound(5)
 		s.drain("w")
 		part := s.state.Head("c1")
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, LacksNamespace: true, Attempts: []AttemptRef{{part.ID, part.Attempt}}})
+		s.do(&record.Return{Worker: "w", Incarnation: s.incarnation, LacksNamespace: true, Attempts: []record.AttemptRef{{Task: part.ID, Number: part.Attempt}}})
 		s.wantLosses(0, "")
-		s.wantState(part.ID, Running)
+		s.wantState(part.ID, record.Running)
 	})
 }
 

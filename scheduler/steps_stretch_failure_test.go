@@ -2,6 +2,9 @@ package scheduler
 
 import (
 	"testing"
+
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
 )
 
 // failingLoop returns a scene whose loop has 40 rounds, and runs the tasks of a round.
@@ -15,19 +18,19 @@ func failingLoop(t *testing.T, retries uint32, round uint64) *stretchScene {
 }
 
 // wantFailedAfter checks that the loop ends with one failed task, and that its members show a round.
-func (s *stretchScene) wantFailedAfter(done uint64, failed *TaskRecord) {
+func (s *stretchScene) wantFailedAfter(done uint64, failed *record.Task) {
 	s.t.Helper()
 	s.runToEnd()
-	s.wantRounds(Failed, done)
+	s.wantRounds(record.Failed, done)
 	if x := s.state.StepDetails("l", nil); len(x.Failed) != 1 || x.Failed[0].ID != failed.ID || x.RunningRound != done || x.Losses != 0 {
 		s.t.Fatalf("the loop is %+v, want only the failure of %s", x, failed.ID)
 	}
 }
 
 func TestLoopCatchesUpToItsFailure(t *testing.T) {
-	for name, repair := range map[string]func(id string) Command{
-		"retry":  func(id string) Command { return &Retry{ID: id} },
-		"resume": func(string) Command { return loopOf(40, true) },
+	for name, repair := range map[string]func(id string) record.Command{
+		"retry":  func(id string) record.Command { return &record.Retry{ID: id} },
+		"resume": func(string) record.Command { return loopOf(40, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := failingLoop(t, 0, 17)
@@ -54,9 +57,9 @@ func TestLoopGivesUpCatchingUpAtARoundThatAlwaysFails(t *testing.T) {
 	s := failingLoop(t, 0, 33)
 	first := s.failInRound(33)
 	failures := 0
-	for ; s.loop().State == Running && failures < 100; failures++ {
-		s.runUntil(func(x *StepInfo) bool { return x.RunningRound == 20 })
-		if s.loop().State == Running {
+	for ; s.loop().State == record.Running && failures < 100; failures++ {
+		s.runUntil(func(x *record.StepInfo) bool { return x.RunningRound == 20 })
+		if s.loop().State == record.Running {
 			s.failInRound(20)
 		}
 	}
@@ -80,7 +83,7 @@ func TestVoteInARepeatedRoundHidesNoFailure(t *testing.T) {
 
 func TestStopBeforeAFailureCostsNoRound(t *testing.T) {
 	s := failingLoop(t, 0, 17)
-	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.wantFailedAfter(16, s.failInRound(17))
 }
 
@@ -88,7 +91,7 @@ func TestStoppedLoopCatchesUp(t *testing.T) {
 	s := failingLoop(t, 0, 17)
 	failed := s.failInRound(17)
 	s.runToRound(6)
-	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.wantFailedAfter(16, failed)
 }
 
@@ -96,8 +99,8 @@ func TestFailureInAStretchUsesOneRetry(t *testing.T) {
 	for _, retries := range []uint32{1, 3} {
 		s := failingLoop(t, retries, 17)
 		member := s.failInRound(17).Namespace
-		s.runUntil(func(x *StepInfo) bool { return x.Done == 16 })
-		s.wantRounds(Running, 16)
+		s.runUntil(func(x *record.StepInfo) bool { return x.Done == 16 })
+		s.wantRounds(record.Running, 16)
 		attempts := uint32(1)
 		for ; s.state.Head(member) != nil; s.wait(minute) {
 			attempts++
@@ -115,8 +118,8 @@ func TestFailureInAStretchUsesOneRetry(t *testing.T) {
 func TestRoundsAfterARetryAreOrdinaryForAWhile(t *testing.T) {
 	s := failingLoop(t, 1, 17)
 	s.failInRound(17)
-	s.runToRound(17 + roundsAfterFailure + 3)
-	s.wantRounds(Running, 17+roundsAfterFailure)
+	s.runToRound(17 + loops.RoundsAfterFailure + 3)
+	s.wantRounds(record.Running, 17+loops.RoundsAfterFailure)
 	s.wantSuccess()
 	s.wantLosses(0, "")
 }
@@ -126,11 +129,11 @@ func TestMessageOfADroppedStretchCanBeSkipped(t *testing.T) {
 	s.runIn(trio...)
 	message := s.failInRound(4)
 	s.wantFailedAfter(3, message)
-	s.refused(&PurgeTask{ID: message.ID}, Conflict, "--force")
-	s.do(&ChangeStep{ID: message.ID, Change: SkipMessage})
+	s.refused(&record.PurgeTask{ID: message.ID}, record.Conflict, "--force")
+	s.do(&record.ChangeStep{ID: message.ID, Change: record.SkipMessage})
 	s.runIn(trio...)
 	s.do(asFailure(s.reportIn(message.Namespace)))
-	s.runUntil(func(x *StepInfo) bool { return x.Done == 4 })
+	s.runUntil(func(x *record.StepInfo) bool { return x.Done == 4 })
 	s.wantLog(message.Namespace, logAfter(3)+" 4")
 }
 
@@ -138,30 +141,30 @@ func TestLoopCannotEndBeforeItsFailure(t *testing.T) {
 	s := failingLoop(t, 0, 17)
 	failed := s.failInRound(17)
 	s.runToRound(6)
-	s.refused(loopOf(16, false), Conflict, "has reached round 17")
+	s.refused(loopOf(16, false), record.Conflict, "has reached round 17")
 	s.wantFailedAfter(16, failed)
-	s.refused(loopOf(16, true), Conflict, "has reached round 17")
+	s.refused(loopOf(16, true), record.Conflict, "has reached round 17")
 }
 
 func TestSteeringChangesNoRoundThatALoopRepeats(t *testing.T) {
 	for _, setsInRound := range []uint64{17, 6} {
 		s := failingLoop(t, 0, 17)
-		var failed *TaskRecord
+		var failed *record.Task
 		if setsInRound < 17 {
 			failed = s.failInRound(17)
 			s.runToRound(setsInRound)
 		}
-		d := Delta{Put: []Item{{Key: "v/log", Value: []byte("set")}}}
-		s.do(&Submit{ID: "set", Namespace: "c0", Kind: Patch, Body: d.Encode()})
+		d := record.Delta{Put: []record.Item{{Key: "v/log", Value: []byte("set")}}}
+		s.do(&record.Submit{ID: "set", Namespace: "c0", Kind: record.Patch, Body: d.Encode()})
 		if failed == nil {
 			failed = s.failInRound(17)
 		}
-		s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
+		s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
 		if x := s.loop(); x.Done != 16 {
 			t.Fatalf("the loop has stored round %d, want 16", x.Done)
 		}
 		s.runToEnd()
-		s.wantState(failed.ID, Failed)
+		s.wantState(failed.ID, record.Failed)
 		s.wantLog("c0", "set")
 		s.wantSteering("before round 17, a set has changed log in c0")
 	}

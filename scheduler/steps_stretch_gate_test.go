@@ -3,6 +3,9 @@ package scheduler
 import (
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestOtherTasksWaitForTheStore(t *testing.T) {
@@ -11,7 +14,7 @@ func TestOtherTasksWaitForTheStore(t *testing.T) {
 	s.runToRound(5)
 	s.call("first", "c1")
 	s.call("second", "c1")
-	if got := s.state.WaitsFor(s.wantState("first", Queued)); !strings.Contains(got, "loop l") {
+	if got := s.state.WaitsFor(s.wantState("first", record.Queued)); !strings.Contains(got, "loop l") {
 		t.Errorf("the task waits for %q", got)
 	}
 	s.runToEnd()
@@ -27,12 +30,12 @@ func TestTransactionCannotWriteUnderADraft(t *testing.T) {
 	s.do(stretchedLoop(9, false))
 	s.runToRound(5)
 	s.do(s.run(s.heads()[0]))
-	s.do(&Submit{ID: "tx", Kind: Run, Options: &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "other"}}}}})
-	tx := s.wantState("tx", Running)
-	s.do(&Complete{Task: tx.ID, Attempt: tx.Attempt, Worker: tx.Worker, Incarnation: tx.Incarnation, Status: Success,
-		Access: &Access{Writes: []Write{{Namespace: "c0", Delta: logDelta("overwritten")}}}})
-	s.wantState("tx", Queued)
-	s.wantRounds(Running, 1)
+	s.do(&record.Submit{ID: "tx", Kind: record.Run, Options: &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "other"}}}}})
+	tx := s.wantState("tx", record.Running)
+	s.do(&record.Complete{Task: tx.ID, Attempt: tx.Attempt, Worker: tx.Worker, Incarnation: tx.Incarnation, Status: record.Success,
+		Access: &record.Access{Writes: []record.Write{{Namespace: "c0", Delta: logDelta("overwritten")}}}})
+	s.wantState("tx", record.Queued)
+	s.wantRounds(record.Running, 1)
 }
 
 func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
@@ -40,8 +43,8 @@ func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
 		s.beginInRound(1)
 		s.runIn("c0", "c1", "c2", "c0")
 		s.call("slow", "c0")
-		s.runIn("c1", "c2")               // round 1 ends while that task runs
-		if s.state.Level < steeredLoops { // later levels pause for it
+		s.runIn("c1", "c2")                     // round 1 ends while that task runs
+		if s.state.Level < since.SteeredLoops { // later levels pause for it
 			s.runIn("c1")
 			s.wantLog("c1", logAfter(1)+" 2") // so round 2 is an ordinary one
 		}
@@ -53,7 +56,7 @@ func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
 
 func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
-		s.do(&OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: interval, Task: &Submit{Kind: Run, Body: []byte("k")}})
+		s.do(&record.OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: interval, Task: &record.Submit{Kind: record.Run, Body: []byte("k")}})
 		s.runIn("c0")
 		s.do(stretchedLoop(9, false))
 		s.runIn(trio...) // the parts of round 1
@@ -63,7 +66,7 @@ func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
 		s.runToEnd()
 		s.wantLog("c0", strings.NewReplacer(">", "> k", "m2", "m2 k").Replace(logAfter(9)))
 		s.wantLosses(0, "")
-		if x := s.state.StepInfo("k", nil); x.State != Succeeded || x.Losses != 0 {
+		if x := s.state.StepInfo("k", nil); x.State != record.Succeeded || x.Losses != 0 {
 			t.Errorf("the other loop is %+v", x)
 		}
 	})
@@ -72,7 +75,7 @@ func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
 // readMembers submits a transaction that only reads c0 and c2.
 func (s *stretchScene) readMembers() {
 	s.t.Helper()
-	s.do(&Submit{ID: "reader", Kind: Run, Options: &TaskOptions{Sharing: importing([]string{"c0", "c2"}, nil)}})
+	s.do(&record.Submit{ID: "reader", Kind: record.Run, Options: &record.TaskOptions{Sharing: importing([]string{"c0", "c2"}, nil)}})
 }
 
 func TestTransactionNeverReadsHalfAStore(t *testing.T) {
@@ -80,8 +83,8 @@ func TestTransactionNeverReadsHalfAStore(t *testing.T) {
 		s.beginInRound(9)
 		s.runToHalfAppliedStore()
 		s.readMembers()
-		s.runUntil(func(*StepInfo) bool { return s.state.Task("reader").State == Running })
-		s.wantState("reader", Running) // its assignment has the items of this moment
+		s.runUntil(func(*record.StepInfo) bool { return s.state.Task("reader").State == record.Running })
+		s.wantState("reader", record.Running) // its assignment has the items of this moment
 		s.wantLog("c0", logAfter(9))
 		s.wantLog("c2", logAfter(9))
 	})
@@ -91,17 +94,17 @@ func TestTransactionReadsTheLastStoreDuringAStretch(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.readMembers()
-		s.wantState("reader", Running)
-		s.wantRounds(Running, 1)
+		s.wantState("reader", record.Running)
+		s.wantRounds(record.Running, 1)
 	})
 }
 
 // foldInto runs a job with one result, whose fold enters the line of a namespace at once.
 func (s *stretchScene) foldInto(namespace string) {
 	s.t.Helper()
-	s.do(&OpenJob{ID: "j", Fold: namespace})
-	s.do(&Submit{ID: "input", Job: "j", Kind: Run})
-	s.end("input", Success)
+	s.do(&record.OpenJob{ID: "j", Fold: namespace})
+	s.do(&record.Submit{ID: "input", Job: "j", Kind: record.Run})
+	s.end("input", record.Success)
 }
 
 func TestFoldInAMember(t *testing.T) {
@@ -110,7 +113,7 @@ func TestFoldInAMember(t *testing.T) {
 		s.runIn("c1") // its line is empty now
 		s.foldInto("c1")
 		s.runToEnd()
-		if s.state.Level >= RequestedStores {
+		if s.state.Level >= since.RequestedStores {
 			s.wantLog("c1", strings.Replace(logAfter(9), "m5", "m5 fold", 1))
 			s.wantLosses(0, "")
 			return
@@ -147,8 +150,8 @@ func TestDeploymentOfAMemberLosesTheStretch(t *testing.T) {
 		s.deployTo("other*")
 		s.wantLosses(0, "")
 		s.deployTo("c1")
-		s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
-		s.wantRounds(Running, 2)
+		s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
+		s.wantRounds(record.Running, 2)
 		s.wantLosses(1, "a deployment has taken over")
 		s.wantSuccess()
 	})
@@ -158,7 +161,7 @@ func TestRoundsAreOrdinaryWhileAMemberHasADeployment(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.deployTo("c1")
 		s.beginInRound(5)
-		s.wantRounds(Running, 4)
+		s.wantRounds(record.Running, 4)
 		if got := s.loop().StoresBecause; !strings.Contains(got, "has a deployment") {
 			t.Errorf("the loop stores because %q", got)
 		}
@@ -168,8 +171,8 @@ func TestRoundsAreOrdinaryWhileAMemberHasADeployment(t *testing.T) {
 func TestRemovedLoopReleasesItsMembers(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.do(&WorkerLost{Worker: "w", Incarnation: s.incarnation, Cause: "no heartbeat"}) // only a loop at rest can be removed
-		s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+		s.do(&record.WorkerLost{Worker: "w", Incarnation: s.incarnation, Cause: "no heartbeat"}) // only a loop at rest can be removed
+		s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
 		s.restartWorker()
 		s.call("later", "c1")
 		s.runToEnd()
@@ -184,10 +187,10 @@ func TestMemberWithoutVariablesLastsAsLongAsItsStretch(t *testing.T) {
 		s.do(loop)
 		for range 3 + 1 { // the rounds and the store
 			c := s.reportIn("empty")
-			c.Delta = Delta{}
+			c.Delta = record.Delta{}
 			s.do(c)
 		}
-		if x := s.state.StepInfo("k", nil); x.State != Succeeded || s.state.Namespace("empty") != nil {
+		if x := s.state.StepInfo("k", nil); x.State != record.Succeeded || s.state.Namespace("empty") != nil {
 			t.Errorf("the loop is %+v, and its member is %+v", x, s.state.Namespace("empty"))
 		}
 	})

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func (s *stretchScene) wantStoreEvery(want int64) {
@@ -20,31 +22,31 @@ func TestNewLoopStoresEveryFiveSeconds(t *testing.T) {
 	s.do(loopOf(20, false))
 	for _, done := range []uint64{1, 1, 1, 1, 1, 6, 6, 6, 6, 6, 11} {
 		round := s.loop().RunningRound
-		s.wait(second)
+		s.wait(record.Second)
 		s.runToRound(round + 1)
-		s.wantRounds(Running, done)
+		s.wantRounds(record.Running, done)
 	}
 }
 
 func TestSlowStoresLengthenOnlyTheDefaultInterval(t *testing.T) {
-	for stated, want := range map[int64][]int64{0: {20 * second, 160 * second, 5 * second}, 6 * second: {6 * second, 6 * second, 6 * second}} {
+	for stated, want := range map[int64][]int64{0: {20 * record.Second, 160 * record.Second, 5 * record.Second}, 6 * record.Second: {6 * record.Second, 6 * record.Second, 6 * record.Second}} {
 		s := newDefaultScene(t)
 		c := loopOf(1000, false)
 		c.StoreEvery = stated
 		s.do(c)
-		for i, store := range []int64{2 * second, 3600 * second, second / 10} {
+		for i, store := range []int64{2 * record.Second, 3600 * record.Second, record.Second / 10} {
 			s.runToRound(s.loop().Done + 3)
 			s.wait(s.loop().StoreEvery)
 			s.runToStore()
 			s.wait(store)
-			s.runUntil(func(x *StepInfo) bool { return !x.Storing })
+			s.runUntil(func(x *record.StepInfo) bool { return !x.Storing })
 			s.wantStoreEvery(want[i])
 		}
 	}
 }
 
 func TestRoundsThatAreLongerThanTheIntervalAreOrdinary(t *testing.T) {
-	for stated, took := range map[int64]int64{0: 6 * second, second / 1000: 0} {
+	for stated, took := range map[int64]int64{0: 6 * record.Second, record.Second / 1000: 0} {
 		s := newDefaultScene(t)
 		c := loopOf(9, false)
 		c.StoreEvery = stated
@@ -67,18 +69,18 @@ func TestStretchesReturnAfterRoundsWithEffects(t *testing.T) {
 		s.do(c)
 	}
 	s.runToRound(9)
-	s.wantRounds(Running, 5)
+	s.wantRounds(record.Running, 5)
 }
 
 func TestLoopsThatMustNotRepeatHaveNoStretches(t *testing.T) {
 	for name, x := range map[string]struct {
-		options *TaskOptions
+		options *record.TaskOptions
 		stated  int64
 	}{
-		"a grant":                    {options: &TaskOptions{Needs: []string{"grant:network"}}},
-		"a limit of losses":          {options: &TaskOptions{FailAfterLosses: 1}},
-		"that limit with the flag":   {options: &TaskOptions{FailAfterLosses: 1}, stated: interval},
-		"an import despite the flag": {options: &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "a"}}}}, stated: interval},
+		"a grant":                    {options: &record.TaskOptions{Needs: []string{"grant:network"}}},
+		"a limit of losses":          {options: &record.TaskOptions{FailAfterLosses: 1}},
+		"that limit with the flag":   {options: &record.TaskOptions{FailAfterLosses: 1}, stated: interval},
+		"an import despite the flag": {options: &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "a"}}}}, stated: interval},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDefaultScene(t)
@@ -91,9 +93,9 @@ func TestLoopsThatMustNotRepeatHaveNoStretches(t *testing.T) {
 }
 
 func TestOnlyNewLoopsHaveTheDefault(t *testing.T) {
-	s := newStretchSceneOfLevel(t, FloorLevel)
+	s := newStretchSceneOfLevel(t, record.FloorLevel)
 	s.do(loopOf(9, false))
-	s.do(&RaiseLevel{Level: defaultStretches})
+	s.do(&record.RaiseLevel{Level: since.DefaultStretches})
 	s.do(loopOf(10, false))
 	s.wantStoreEvery(0)
 
@@ -101,16 +103,16 @@ func TestOnlyNewLoopsHaveTheDefault(t *testing.T) {
 	s.beginInRound(3)
 	s.wantStoreEvery(interval)
 	s.do(loopOf(9, false))
-	s.wantStoreEvery(defaultInterval)
-	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s.wantStoreEvery(record.DefaultInterval)
+	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.runToEnd()
-	if c, r := s.state.RetryOfLoop("l", ""); r.Code != OK || c.StoreEvery != 0 {
+	if c, r := s.state.RetryOfLoop("l", ""); r.Code != record.OK || c.StoreEvery != 0 {
 		t.Errorf("a retry would set the interval: %+v, %+v", c, r)
 	}
 }
 
 // restartWorkerAs replaces the worker of a scene by a changed one.
-func (s *stretchScene) restartWorkerAs(change func(*WorkerUp)) {
+func (s *stretchScene) restartWorkerAs(change func(*record.WorkerUp)) {
 	s.incarnation++
 	c := s.worker("w")
 	change(c)
@@ -118,15 +120,15 @@ func (s *stretchScene) restartWorkerAs(change func(*WorkerUp)) {
 	s.do(c)
 }
 
-func withoutSandbox(c *WorkerUp) { c.Has = append(c.Has, kinds.NoSandboxCapability("")) }
+func withoutSandbox(c *record.WorkerUp) { c.Has = append(c.Has, kinds.NoSandboxCapability("")) }
 
-func ofTheLastRelease(c *WorkerUp) {
-	c.Node, c.Has = "", slices.DeleteFunc(c.Has, func(has string) bool { return has == kinds.LevelCapability(defaultStretches) })
+func ofTheLastRelease(c *record.WorkerUp) {
+	c.Node, c.Has = "", slices.DeleteFunc(c.Has, func(has string) bool { return has == kinds.LevelCapability(since.DefaultStretches) })
 }
 
 func TestSomeWorkersHoldRoundsBackOnlyWithTheFlag(t *testing.T) {
 	for name, x := range map[string]struct {
-		change    func(*WorkerUp)
+		change    func(*record.WorkerUp)
 		isMethod  bool
 		stated    int64
 		wantsDone uint64
@@ -147,13 +149,13 @@ func TestSomeWorkersHoldRoundsBackOnlyWithTheFlag(t *testing.T) {
 			c.StoreEvery = x.stated
 			s.do(c)
 			s.runToRound(5)
-			s.wantRounds(Running, x.wantsDone)
+			s.wantRounds(record.Running, x.wantsDone)
 		})
 	}
 }
 
 func TestFlagIsNamedOnceIfAMissingSandboxCostsMostOfTheSpeed(t *testing.T) {
-	for computing, want := range map[int64]int{second / 100: 1, second / 5: 0} {
+	for computing, want := range map[int64]int{record.Second / 100: 1, record.Second / 5: 0} {
 		s := newDefaultScene(t)
 		s.restartWorkerAs(withoutSandbox)
 		c := s.loopOfMethods(30)
@@ -163,9 +165,9 @@ func TestFlagIsNamedOnceIfAMissingSandboxCostsMostOfTheSpeed(t *testing.T) {
 			part := s.reportIn("c0")
 			part.Duration = computing
 			s.do(part)
-			s.runRoundIn(second / 4)
+			s.runRoundIn(record.Second / 4)
 		}
-		warnings := s.state.steps.journals.find(s.state.steps.open["l"].serial).warnings()
+		warnings := s.state.steps.Journals.Find(s.state.steps.Open["l"].Serial).Warnings()
 		if len(warnings) != want || (want > 0 && !strings.Contains(warnings[0].Text, "--store-every")) {
 			t.Errorf("parts of %d ns have the warnings %+v, want %d", computing, warnings, want)
 		}

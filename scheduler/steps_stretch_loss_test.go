@@ -6,14 +6,16 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // The worker compares the stretch and the count too. This is the second check.
 func TestStoreOfAnotherDraftIsALoss(t *testing.T) {
-	forEachCase(t, map[string]func(c *Complete, earlierStretch uint64){
-		"an earlier stretch with the right count": func(c *Complete, earlier uint64) { c.Stretch = earlier },
-		"the right stretch with a task too many":  func(c *Complete, _ uint64) { c.Draft++ },
-	}, func(_ *testing.T, s *stretchScene, spoil func(*Complete, uint64)) {
+	forEachCase(t, map[string]func(c *record.Complete, earlierStretch uint64){
+		"an earlier stretch with the right count": func(c *record.Complete, earlier uint64) { c.Stretch = earlier },
+		"the right stretch with a task too many":  func(c *record.Complete, _ uint64) { c.Draft++ },
+	}, func(_ *testing.T, s *stretchScene, spoil func(*record.Complete, uint64)) {
 		s.beginInRound(5)
 		earlier := s.state.DraftOf(s.state.Head("c0")).Stretch
 		s.wait(interval)
@@ -24,16 +26,16 @@ func TestStoreOfAnotherDraftIsALoss(t *testing.T) {
 		c.Delta = logDelta("outdated")
 		spoil(c, earlier)
 		s.state.Step(c)
-		s.wantRounds(Running, 5)
+		s.wantRounds(record.Running, 5)
 		s.wantLosses(1, "outdated variables of namespace c2")
 		s.wantSuccess()
 	})
 }
 
 func TestFaultOfTheWorkerIsALoss(t *testing.T) {
-	forEachCase(t, map[string]Status{
-		"draft lost": DraftLost, "unfit": Unfit, "disturbed": Disturbed, "elsewhere": Elsewhere,
-	}, func(_ *testing.T, s *stretchScene, status Status) {
+	forEachCase(t, map[string]record.Status{
+		"draft lost": record.DraftLost, "unfit": record.Unfit, "disturbed": record.Disturbed, "elsewhere": record.Elsewhere,
+	}, func(_ *testing.T, s *stretchScene, status record.Status) {
 		s.beginInRound(5)
 		c := s.reportIn("c1")
 		c.Status, c.Cause = status, "no memory"
@@ -62,7 +64,7 @@ func TestLateReportDoesNotDisturbTheRepeatedRound(t *testing.T) {
 		late := s.reportIn("c1")
 		s.loseDraft()
 		s.runToRound(5)
-		s.refused(late, Stale, "is not the current one")
+		s.refused(late, record.Stale, "is not the current one")
 		s.wantSuccess()
 		s.wantLosses(1, "killed")
 	})
@@ -85,11 +87,11 @@ func TestLossLeavesNoResultOfADroppedRound(t *testing.T) {
 func TestLostStretchIsDroppedInPortions(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.nextEntry()
 		s.loseDraft()
 		for left := len(trio) - 1; left >= 0; left-- {
-			if x := s.loop(); x.Cells != left || x.State != Running || len(s.state.Assigned("w")) > 0 {
+			if x := s.loop(); x.Cells != left || x.State != record.Running || len(s.state.Assigned("w")) > 0 {
 				t.Fatalf("the loop is %+v, want %d parts that do not run", x, left)
 			}
 			s.reload()
@@ -105,13 +107,13 @@ func TestLossBeforeAMemberExists(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		loop := stretchedLoop(9, false)
 		loop.Group = []string{"c0", "empty"}
-		s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(8))})
+		s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(8))})
 		s.do(loop)
 		s.do(s.logReport(s.state.Head("c0").ID))
-		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.nextEntry()
 		c := s.logReport(s.state.Head("empty").ID)
-		c.Delta = Delta{}
+		c.Delta = record.Delta{}
 		s.do(c)
 		if n := s.state.Namespace("empty"); n != nil {
 			t.Fatalf("the member exists already: %+v", n)
@@ -124,13 +126,13 @@ func TestLossBeforeAMemberExists(t *testing.T) {
 func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.loseDraft()
 		s.reload()
-		s.do(&SetMemory{})
+		s.do(&record.SetMemory{})
 		s.nextEntry()
 		s.call("other", "c1")
-		if s.state.Level >= steeredLoops { // the task waits for the rounds that had finished
+		if s.state.Level >= since.SteeredLoops { // the task waits for the rounds that had finished
 			s.runToEnd()
 			s.wantLog("c1", strings.Replace(logAfter(9), "m4", "m4 other", 1))
 			return
@@ -162,10 +164,10 @@ func TestReportedDraftsAreDroppedInPortions(t *testing.T) {
 func TestLoopFailsOnlyWhenItsStretchIsDropped(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.runIn("c0", "c1")
 		s.do(asFailure(s.reportIn("c2")))
-		s.wantRounds(Running, 1)
+		s.wantRounds(record.Running, 1)
 		s.wantFailureIn(5)
 	})
 }
@@ -185,22 +187,22 @@ func TestFailureWithoutADraftIsNoLoss(t *testing.T) {
 func TestFailureAfterARepairIsAnOrdinaryOne(t *testing.T) {
 	beforeTheDefault(t, func(t *testing.T, s *stretchScene) {
 		s.do(stretchedLoop(9, false))
-		s.do(&Retry{ID: s.failInRound(5).ID})
+		s.do(&record.Retry{ID: s.failInRound(5).ID})
 		failed := s.failInRound(2)
 		s.runToEnd()
-		if x := s.loop(); x.State != Failed || x.FailedRound != 0 {
+		if x := s.loop(); x.State != record.Failed || x.FailedRound != 0 {
 			t.Errorf("the loop is %+v, want a failure that has dropped nothing", x)
 		}
-		s.do(&Retry{ID: failed.ID})
+		s.do(&record.Retry{ID: failed.ID})
 		s.wantSuccess()
 	})
 }
 
 func TestRetriesDoNotRepeatAFinalFailure(t *testing.T) {
-	forEachCase(t, map[string]func(*stretchScene, *Complete){
-		"the user has cancelled the task": func(s *stretchScene, c *Complete) { s.do(&Cancel{ID: c.Task}) },
-		"the report is refused":           func(_ *stretchScene, c *Complete) { c.Outcome = make([]byte, MaxOutcome+1) },
-	}, func(_ *testing.T, s *stretchScene, makeFinal func(*stretchScene, *Complete)) {
+	forEachCase(t, map[string]func(*stretchScene, *record.Complete){
+		"the user has cancelled the task": func(s *stretchScene, c *record.Complete) { s.do(&record.Cancel{ID: c.Task}) },
+		"the report is refused":           func(_ *stretchScene, c *record.Complete) { c.Outcome = make([]byte, record.MaxOutcome+1) },
+	}, func(_ *testing.T, s *stretchScene, makeFinal func(*stretchScene, *record.Complete)) {
 		loop := stretchedLoop(9, false)
 		loop.Task.Retries = 3
 		s.do(loop)
@@ -213,28 +215,28 @@ func TestRetriesDoNotRepeatAFinalFailure(t *testing.T) {
 }
 
 func TestFailureDropsTheStretch(t *testing.T) {
-	for name, repair := range map[string]func(id string) Command{
-		"retry":  func(id string) Command { return &Retry{ID: id} },
-		"resume": func(string) Command { return stretchedLoop(9, true) },
+	for name, repair := range map[string]func(id string) record.Command{
+		"retry":  func(id string) record.Command { return &record.Retry{ID: id} },
+		"resume": func(string) record.Command { return stretchedLoop(9, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStretchScene(t)
 			s.do(stretchedLoop(9, false))
 			failed := s.failInRound(7)
-			s.do(&ChangeStep{ID: "l", Change: StopStep})
-			s.wantRounds(Failed, 1)
+			s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
+			s.wantRounds(record.Failed, 1)
 			x := s.state.StepDetails("l", nil)
 			if x.FailedRound != 7 || len(x.Failed) != 1 || x.Failed[0].ID != failed.ID {
 				t.Fatalf("the loop is %+v", x)
 			}
-			s.wantState(x.CellIDs[0], Succeeded) // the results belong to the stored round
+			s.wantState(x.CellIDs[0], record.Succeeded) // the results belong to the stored round
 			if _, loops := s.state.StepsIn("c0"); len(loops) != 1 || x.CellIDs[1] != failed.ID {
 				t.Errorf("readers learn of the loops %q, and the parts are %q", loops, x.CellIDs)
 			}
 			s.do(repair(failed.ID))
 			s.do(stretchedLoop(9, false))
 			s.runToEnd()
-			s.wantRounds(Succeeded, 9)
+			s.wantRounds(record.Succeeded, 9)
 		})
 	}
 }
@@ -248,9 +250,9 @@ func TestMessageOfADroppedStretchIsNotSkipped(t *testing.T) {
 		s.do(s.run(part))
 	}
 	message := s.failInRound(4)
-	s.refused(&PurgeTask{ID: message.ID}, Conflict, "without --store-every")
-	s.refused(&ChangeStep{ID: message.ID, Change: SkipMessage}, Conflict, "without --store-every")
-	s.wantRounds(Failed, 1)
+	s.refused(&record.PurgeTask{ID: message.ID}, record.Conflict, "without --store-every")
+	s.refused(&record.ChangeStep{ID: message.ID, Change: record.SkipMessage}, record.Conflict, "without --store-every")
+	s.wantRounds(record.Failed, 1)
 }
 
 func TestRetriesRepeatTheStretch(t *testing.T) {
@@ -260,11 +262,11 @@ func TestRetriesRepeatTheStretch(t *testing.T) {
 	s.do(c)
 	s.failInRound(6)
 	s.failInRound(7)
-	if x := s.loop(); x.State != Running || x.Losses != 2 || !strings.Contains(x.LastLoss, "panic: x") {
+	if x := s.loop(); x.State != record.Running || x.Losses != 2 || !strings.Contains(x.LastLoss, "panic: x") {
 		t.Fatalf("the loop is %+v", x)
 	}
 	s.failInRound(7)
-	s.wantRounds(Failed, 3)
+	s.wantRounds(record.Failed, 3)
 }
 
 // Whatever is lost, the namespaces show one round between two stretches, and the loop ends.
@@ -274,19 +276,19 @@ func TestLossesChangeNoResult(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		s := newStretchScene(t)
 		if seed%2 == 0 {
-			s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
+			s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
 		}
 		s.do(stretchedLoop(rounds, false))
-		for i := 0; s.loop().State == Running; i++ {
+		for i := 0; s.loop().State == record.Running; i++ {
 			if i == 100_000 {
 				t.Fatalf("seed %d: the loop does not end: %+v", seed, s.loop())
 			}
 			s.disturb(rnd)
-			if x := s.state.steps.open["l"]; x != nil && x.stretch.canBeLost() {
-				s.wantRounds(Running, x.done)
+			if x := s.state.steps.Open["l"]; x != nil && x.Stretch.CanBeLost() {
+				s.wantRounds(record.Running, x.Done)
 			}
 		}
-		s.wantRounds(Succeeded, rounds)
+		s.wantRounds(record.Succeeded, rounds)
 		if err := CheckInvariants(s.state); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -304,11 +306,11 @@ func (s *stretchScene) disturb(rnd *rand.Rand) {
 	case choice < 10:
 		s.reload()
 	case choice < 30 || len(list) == 0:
-		s.wait(rnd.Int64N(4 * second))
+		s.wait(rnd.Int64N(4 * record.Second))
 	case choice < 31: // the task runs, but its report is lost
 		t := list[rnd.IntN(len(list))]
 		s.run(t)
-		s.do(&Return{Worker: t.Worker, Incarnation: t.Incarnation, Attempts: []AttemptRef{{t.ID, t.Attempt}}})
+		s.do(&record.Return{Worker: t.Worker, Incarnation: t.Incarnation, Attempts: []record.AttemptRef{{Task: t.ID, Number: t.Attempt}}})
 	default:
 		s.state.Step(s.run(list[rnd.IntN(len(list))]))
 	}
@@ -318,7 +320,7 @@ func TestDroppedTasksCountAsNoCancellations(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		wantCancelled := func(byUsers, dropped uint64) {
 			t.Helper()
-			if s.state.Level < uncountedDrops {
+			if s.state.Level < since.UncountedDrops {
 				byUsers += dropped
 			}
 			if got := s.state.Counts().Cancelled; got != byUsers {
@@ -329,9 +331,9 @@ func TestDroppedTasksCountAsNoCancellations(t *testing.T) {
 		s.loseDraft()
 		wantCancelled(0, 3)
 		s.runToRound(4)
-		s.do(&Cancel{ID: s.state.Head("c1").ID})
+		s.do(&record.Cancel{ID: s.state.Head("c1").ID})
 		stopped := s.reportIn("c1")
-		stopped.Status = Stopped
+		stopped.Status = record.Stopped
 		s.do(stopped)
 		wantCancelled(1, 5)
 	})

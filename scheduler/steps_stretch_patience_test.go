@@ -3,17 +3,20 @@ package scheduler
 import (
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // silence lets the leader wait for the stretch of "l" on a worker, and for some first attempts.
 func (s *stretchScene) silence(worker string, stretch bool, tasks ...string) {
 	s.t.Helper()
-	c := &WorkerSilent{WorkerLost: WorkerLost{Worker: worker, Incarnation: s.incarnation, Guess: true, Cause: "silence"}}
+	c := &record.WorkerSilent{WorkerLost: record.WorkerLost{Worker: worker, Incarnation: s.incarnation, Guess: true, Cause: "silence"}}
 	if stretch {
-		c.Awaited = append(c.Awaited, AwaitedAttempt{AttemptRef{Task: "l"}, 90 * second})
+		c.Awaited = append(c.Awaited, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: "l"}, Left: 90 * record.Second})
 	}
 	for _, id := range tasks {
-		c.Awaited = append(c.Awaited, AwaitedAttempt{AttemptRef{id, 1}, 90 * second})
+		c.Awaited = append(c.Awaited, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: id, Number: 1}, Left: 90 * record.Second})
 	}
 	s.do(c)
 }
@@ -26,7 +29,7 @@ func TestStretchWaitsForASilentWorker(t *testing.T) {
 		s.silence("w", true)
 		s.reload()
 		s.runIn("c1", "c2")
-		if s.state.Level < awaitedStretches {
+		if s.state.Level < since.AwaitedStretches {
 			s.wantRepetition("was lost")
 			return
 		}
@@ -38,7 +41,7 @@ func TestStretchWaitsForASilentWorker(t *testing.T) {
 			t.Errorf("the loop says %q", got)
 		}
 		s.silence("w", true) // the leader saves the time that is left
-		s.do(&WorkerHeard{Worker: "w", Incarnation: s.incarnation})
+		s.do(&record.WorkerHeard{Worker: "w", Incarnation: s.incarnation})
 		s.wantSuccess()
 		s.wantLosses(0, "")
 	})
@@ -53,9 +56,9 @@ func TestSilentWorkerKeepsAllAttemptsOfItsStretch(t *testing.T) {
 		s.sendsTo = ""
 		s.runIn("c2")
 		before := len(s.state.Assigned("w"))
-		s.do(&Submit{ID: "short", Kind: Run})
+		s.do(&record.Submit{ID: "short", Kind: record.Run})
 		s.silence("w", true)
-		s.wantState("short", Queued)
+		s.wantState("short", record.Queued)
 		list := s.state.Assigned("w")
 		for _, task := range list {
 			if task.Attempt != 1 || task.Losses > 0 {
@@ -71,11 +74,11 @@ func TestSilentWorkerKeepsAllAttemptsOfItsStretch(t *testing.T) {
 func TestStretchIsLostWhenItsWaitIsOver(t *testing.T) {
 	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.do(&Submit{ID: "long", Kind: Run})
+		s.do(&record.Submit{ID: "long", Kind: record.Run})
 		s.do(s.worker("other"))
 		s.silence("w", true, "long")
 		s.silence("w", false, "long")
-		s.wantState("long", Running)
+		s.wantState("long", record.Running)
 		s.wantRepetition("was lost")
 	})
 }

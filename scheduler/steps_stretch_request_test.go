@@ -5,12 +5,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // onRequestedStores is onEachLevel for the levels at which only a crash costs rounds.
 func onRequestedStores(t *testing.T, test func(*testing.T, *stretchScene)) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
-		if s.state.Level >= RequestedStores {
+		if s.state.Level >= since.RequestedStores {
 			test(t, s)
 		}
 	})
@@ -19,69 +22,69 @@ func onRequestedStores(t *testing.T, test func(*testing.T, *stretchScene)) {
 // waitAsShortRounds lets a time pass that stands for many short rounds, and not for a long one.
 func (s *stretchScene) waitAsShortRounds(d int64) {
 	s.wait(d)
-	if x := s.state.steps.open["l"]; x.stretch.pace.since != 0 && s.state.Level >= RequestedStores {
-		x.stretch.pace.since += d
-		s.state.steps.touch(x)
+	if x := s.state.steps.Open["l"]; x.Stretch.Pace.Since != 0 && s.state.Level >= since.RequestedStores {
+		x.Stretch.Pace.Since += d
+		s.state.steps.Touch(x)
 	}
 }
 
 // storeBefore plays the leader that prepares a command.
-func (s *stretchScene) storeBefore(c Command) {
+func (s *stretchScene) storeBefore(c record.Command) {
 	s.t.Helper()
 	need := s.state.StoresBefore(c)
 	if !slices.Equal(need.Loops, []string{"l"}) || need.Awaited != "l" || !need.HasRounds {
 		s.t.Fatalf("the command needs %+v", need)
 	}
-	s.do(&StoreLoops{Loops: need.Loops})
+	s.do(&record.StoreLoops{Loops: need.Loops})
 	s.reload()
-	s.runUntil(func(*StepInfo) bool { return s.state.StoresBefore(c).Awaited == "" })
+	s.runUntil(func(*record.StepInfo) bool { return s.state.StoresBefore(c).Awaited == "" })
 }
 
 // newToken secures the farm, and returns a token with a role.
-func (s *stretchScene) newToken(role Role, lifetime int64) string {
+func (s *stretchScene) newToken(role record.Role, lifetime int64) string {
 	s.do(secureAtOnce)
-	s.do(&CreateToken{Grant: Grant{Name: "ann", Key: testKey("ann"), Role: role, Namespaces: allNames, Queues: allNames}, Lifetime: lifetime})
-	return TokenID("ann", testKey("ann"))
+	s.do(&record.CreateToken{Grant: record.Grant{Name: "ann", Key: testKey("ann"), Role: role, Namespaces: allNames, Queues: allNames}, Lifetime: lifetime})
+	return record.TokenID("ann", testKey("ann"))
 }
 
 // replaceWorkerByMachine gives the place of w to a machine with a token.
 func (s *stretchScene) replaceWorkerByMachine(lifetime int64) (token string) {
 	s.leave("w")
-	token = s.newToken(RoleWorker, lifetime)
+	token = s.newToken(record.RoleWorker, lifetime)
 	s.incarnation++
 	c := s.worker("w")
 	asMachine(c)
-	s.do(WithToken(token, c))
+	s.do(record.WithToken(token, c))
 	return token
 }
 
 func TestCommandsKeepTheRoundsOfTheirStore(t *testing.T) {
 	begin := func(s *stretchScene) { s.do(stretchedLoop(9, false)) }
-	for name, prepare := range map[string]func(*stretchScene) Command{
-		"a deployment": func(s *stretchScene) Command {
+	for name, prepare := range map[string]func(*stretchScene) record.Command{
+		"a deployment": func(s *stretchScene) record.Command {
 			s.do(s.loopOfMethods(9))
 			return deployCommand("c1", "v1", 0, strings.Fields("A.Step m1 m2 m3 m4 m5 m6 m7 m8 m9")...)
 		},
-		"a pause": func(s *stretchScene) Command {
+		"a pause": func(s *stretchScene) record.Command {
 			begin(s)
-			return &SetQueue{Name: DefaultQueue, Paused: new(true)}
+			return &record.SetQueue{Name: record.DefaultQueue, Paused: new(true)}
 		},
-		"the revocation of its token": func(s *stretchScene) Command {
-			token := s.newToken(RoleRun, 0)
-			s.do(WithToken(token, stretchedLoop(9, false)))
-			return &RemoveToken{ID: token}
+		"the revocation of its token": func(s *stretchScene) record.Command {
+			token := s.newToken(record.RoleRun, 0)
+			s.do(record.WithToken(token, stretchedLoop(9, false)))
+			return &record.RemoveToken{ID: token}
 		},
-		"the revocation of its worker's token": func(s *stretchScene) Command {
+		"the revocation of its worker's token": func(s *stretchScene) record.Command {
 			token := s.replaceWorkerByMachine(0)
 			begin(s)
-			return &RemoveToken{ID: token}
+			return &record.RemoveToken{ID: token}
 		},
-		"the stop of its worker": func(s *stretchScene) Command {
+		"the stop of its worker": func(s *stretchScene) record.Command {
 			s.replaceWorker(asMachine)
 			begin(s)
-			return &OrderWorker{Worker: "w", Order: OrderStop}
+			return &record.OrderWorker{Worker: "w", Order: record.OrderStop}
 		},
-		"fewer rounds": func(s *stretchScene) Command {
+		"fewer rounds": func(s *stretchScene) record.Command {
 			begin(s)
 			return stretchedLoop(7, false)
 		},
@@ -92,7 +95,7 @@ func TestCommandsKeepTheRoundsOfTheirStore(t *testing.T) {
 				s.runToRound(5)
 				s.storeBefore(c)
 				s.do(c)
-				s.wantRounds(Running, 5)
+				s.wantRounds(record.Running, 5)
 				s.wantLosses(0, "")
 			})
 		})
@@ -102,14 +105,14 @@ func TestCommandsKeepTheRoundsOfTheirStore(t *testing.T) {
 func TestOtherCommandsNeedNoStore(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		commands := []Command{
-			deployCommand("other*", "v1", 0, "A.Step"), stretchedLoop(9, false), stretchedLoop(20, false), &RemoveToken{ID: "nobody"},
-			&SetQueue{Name: "other", Paused: new(true)}, &SetQueue{Name: DefaultQueue, Paused: new(false)},
-			&OrderWorker{Worker: "w", Order: OrderDrain}, &OrderWorker{Worker: "other", Order: OrderStop}, &Cancel{ID: "l"},
+		commands := []record.Command{
+			deployCommand("other*", "v1", 0, "A.Step"), stretchedLoop(9, false), stretchedLoop(20, false), &record.RemoveToken{ID: "nobody"},
+			&record.SetQueue{Name: "other", Paused: new(true)}, &record.SetQueue{Name: record.DefaultQueue, Paused: new(false)},
+			&record.OrderWorker{Worker: "w", Order: record.OrderDrain}, &record.OrderWorker{Worker: "other", Order: record.OrderStop}, &record.Cancel{ID: "l"},
 		}
-		if s.state.Level < RequestedStores {
+		if s.state.Level < since.RequestedStores {
 			commands = append(commands, nil)
-			s.refused(&StoreLoops{Loops: []string{"l"}}, Invalid, "feature level")
+			s.refused(&record.StoreLoops{Loops: []string{"l"}}, record.Invalid, "feature level")
 		}
 		for _, c := range commands {
 			if need := s.state.StoresBefore(c); len(need.Loops) > 0 {
@@ -125,26 +128,26 @@ func TestRoundsAreOrdinaryOnlyBrieflyAfterARequest(t *testing.T) {
 		s.runToRound(5)
 		s.storeBefore(nil)
 		s.runToRound(8)
-		s.wantRounds(Running, 7)
-		s.wait(StoreHold)
+		s.wantRounds(record.Running, 7)
+		s.wait(record.StoreHold)
 		s.runToRound(12)
-		s.wantRounds(Running, 8)
+		s.wantRounds(record.Running, 8)
 	})
 }
 
 func TestRequestEndsASprint(t *testing.T) {
-	s := newStretchSceneOfLevel(t, RequestedStores)
+	s := newStretchSceneOfLevel(t, since.RequestedStores)
 	s.maySprint = true
 	s.do(stretchedLoop(sprintedLoopRounds, false))
 	s.runToEnd()
-	s.do(&StoreLoops{Loops: s.state.StoresBefore(stretchedLoop(20, false)).Loops})
+	s.do(&record.StoreLoops{Loops: s.state.StoresBefore(stretchedLoop(20, false)).Loops})
 	if !s.sprint().EndsWithRound {
 		t.Fatal("the sprint goes on")
 	}
-	s.endSprint(25, SprintEnd{Wave: 1})
-	s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
-	s.wantRounds(Running, 25)
-	s.refused(stretchedLoop(20, false), Conflict, "has reached round")
+	s.endSprint(25, record.SprintEnd{Wave: 1})
+	s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
+	s.wantRounds(record.Running, 25)
+	s.refused(stretchedLoop(20, false), record.Conflict, "has reached round")
 }
 
 func TestNobodyWaitsForAStretchThatHasLostItsWorker(t *testing.T) {
@@ -159,18 +162,18 @@ func TestNobodyWaitsForAStretchThatHasLostItsWorker(t *testing.T) {
 
 // The leader has stopped waiting, because the round has taken too long.
 func TestStorePassesWhatHasComeMeanwhile(t *testing.T) {
-	for name, event := range map[string]func(token string) Command{
-		"a pause": func(string) Command { return &SetQueue{Name: DefaultQueue, Paused: new(true)} },
-		"a rate": func(string) Command {
-			return &SetQueue{Name: DefaultQueue, Rate: &Rate{Count: 1, Period: 3600 * second}}
+	for name, event := range map[string]func(token string) record.Command{
+		"a pause": func(string) record.Command { return &record.SetQueue{Name: record.DefaultQueue, Paused: new(true)} },
+		"a rate": func(string) record.Command {
+			return &record.SetQueue{Name: record.DefaultQueue, Rate: &record.Rate{Count: 1, Period: 3600 * record.Second}}
 		},
-		"a revocation": func(token string) Command { return &RemoveToken{ID: token} },
-		"full disks":   func(string) Command { return &SetFull{Reason: "the disks are full"} },
+		"a revocation": func(token string) record.Command { return &record.RemoveToken{ID: token} },
+		"full disks":   func(string) record.Command { return &record.SetFull{Reason: "the disks are full"} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
-				token := s.newToken(RoleRun, 0)
-				s.do(WithToken(token, stretchedLoop(5, false)))
+				token := s.newToken(record.RoleRun, 0)
+				s.do(record.WithToken(token, stretchedLoop(5, false)))
 				s.runToRound(5)
 				s.runIn(trio...)
 				s.do(event(token))
@@ -187,37 +190,37 @@ func TestLoopStoresBeforeTheTokenOfItsWorkerExpires(t *testing.T) {
 		const lifetime = interval / 2
 		s.replaceWorkerByMachine(lifetime)
 		s.beginInRound(5)
-		s.waitAsShortRounds(lifetime - second)
+		s.waitAsShortRounds(lifetime - record.Second)
 		s.runToRound(7)
-		s.wantRounds(Running, 6)
+		s.wantRounds(record.Running, 6)
 	})
 }
 
 func TestLoopWithTheDefaultIntervalHasOrdinaryRoundsInALimitedQueue(t *testing.T) {
 	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
-		s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(2))})
+		s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(2))})
 		s.do(loopOf(9, false))
 		s.runToRound(5)
-		s.wantRounds(Running, 4)
+		s.wantRounds(record.Running, 4)
 	})
 }
 
 func TestFullMemoryLetsADraftKeepItsMessages(t *testing.T) {
 	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.do(&SetMemory{Bytes: 1 << 40, Node: "n"})
+		s.do(&record.SetMemory{Bytes: 1 << 40, Node: "n"})
 		s.do(s.reportWithMessages(50)) // a large backlog
-		s.do(&SetMemory{Bytes: s.state.memoryOfWork() * 3 / 5, Node: "n"})
+		s.do(&record.SetMemory{Bytes: s.state.memoryOfWork() * 3 / 5, Node: "n"})
 		if !s.state.reserveIsUsed() {
 			t.Fatal("the memory is not full")
 		}
 		c := s.reportIn("c1")
 		for i := range 10 {
-			c.Submits = append(c.Submits, &Submit{ID: fmt.Sprint("l/n", i), Namespace: "c2", Kind: Run})
+			c.Submits = append(c.Submits, &record.Submit{ID: fmt.Sprint("l/n", i), Namespace: "c2", Kind: record.Run})
 		}
 		s.do(c)
-		s.do(&SetMemory{})
-		s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
+		s.do(&record.SetMemory{})
+		s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
 		s.wantLosses(0, "")
 		s.wantLog("c1", logAfter(4)+" 5")
 	})
@@ -228,23 +231,23 @@ func TestSlowRoundsAreStored(t *testing.T) {
 		drainTimeout, store, round int64
 		isStored                   bool
 	}{
-		"a quick round":                              {0, 0, 6 * second, false},
-		"a round beyond the default":                 {0, 20 * second, 11 * second, true},
-		"a round that leaves no time for a store":    {0, 2 * second, 8 * second, true},
-		"a round beyond a short timeout":             {second, 0, 2 * second, true},
-		"a round beyond the time of a node":          {60 * second, 0, 13 * second, true},
-		"such a round with a store that is too dear": {60 * second, 5 * second, 13 * second, false},
+		"a quick round":                              {0, 0, 6 * record.Second, false},
+		"a round beyond the default":                 {0, 20 * record.Second, 11 * record.Second, true},
+		"a round that leaves no time for a store":    {0, 2 * record.Second, 8 * record.Second, true},
+		"a round beyond a short timeout":             {record.Second, 0, 2 * record.Second, true},
+		"a round beyond the time of a node":          {60 * record.Second, 0, 13 * record.Second, true},
+		"such a round with a store that is too dear": {60 * record.Second, 5 * record.Second, 13 * record.Second, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
-				s.do(&WorkerHost{Worker: "w", Incarnation: s.incarnation, DrainTimeout: x.drainTimeout})
+				s.do(&record.WorkerHost{Worker: "w", Incarnation: s.incarnation, DrainTimeout: x.drainTimeout})
 				s.do(stretchedLoop(20, false))
 				s.runToRound(4)
-				s.do(&StoreLoops{Loops: []string{"l"}})
+				s.do(&record.StoreLoops{Loops: []string{"l"}})
 				s.runToStore()
 				s.wait(x.store)
 				s.runToRound(5)
-				s.waitAsShortRounds(StoreHold)
+				s.waitAsShortRounds(record.StoreHold)
 				s.runToRound(8)
 				before := s.loop().Done
 				s.runRoundIn(x.round)
@@ -252,22 +255,22 @@ func TestSlowRoundsAreStored(t *testing.T) {
 				if x.isStored {
 					before = 8
 				}
-				s.wantRounds(Running, before)
+				s.wantRounds(record.Running, before)
 			})
 		})
 	}
 }
 
 func TestSlowRoundEndsASprint(t *testing.T) {
-	s := newStretchSceneOfLevel(t, RequestedStores)
+	s := newStretchSceneOfLevel(t, since.RequestedStores)
 	s.maySprint = true
 	s.do(stretchedLoop(sprintedLoopRounds, false))
 	s.runToEnd()
-	for round, took := range []int64{second, 11 * second} {
+	for round, took := range []int64{record.Second, 11 * record.Second} {
 		c := s.progress(uint64(round) + 5)
 		c.Slowest = took
 		s.do(c)
-		if ends := s.sprint().EndsWithRound; ends != (took > DefaultDrainTimeout) {
+		if ends := s.sprint().EndsWithRound; ends != (took > record.DefaultDrainTimeout) {
 			t.Errorf("after a round of %d ns, the sprint ends: %t", took, ends)
 		}
 	}
@@ -276,14 +279,14 @@ func TestSlowRoundEndsASprint(t *testing.T) {
 func TestFoldsKeepTheirOrderBehindAStore(t *testing.T) {
 	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.do(&OpenJob{ID: "j", Fold: "c1", Ordered: true})
+		s.do(&record.OpenJob{ID: "j", Fold: "c1", Ordered: true})
 		var want, got []string
 		for i := range uint64(4) {
 			want = append(want, fmt.Sprint("t", i))
-			s.do(&Submit{ID: want[i], Job: "j", Kind: Run, Inputs: 1, Options: &TaskOptions{Span: Span{i, 1}}})
-			s.end(want[i], Success)
+			s.do(&record.Submit{ID: want[i], Job: "j", Kind: record.Run, Inputs: 1, Options: &record.TaskOptions{Span: record.Span{First: i, Count: 1}}})
+			s.end(want[i], record.Success)
 		}
-		s.runUntil(func(*StepInfo) bool {
+		s.runUntil(func(*record.StepInfo) bool {
 			if head := s.state.Head("c1"); head != nil && head.FoldOf != "" {
 				got = append(got, head.FoldOf)
 			}
@@ -299,13 +302,13 @@ func TestFoldsKeepTheirOrderBehindAStore(t *testing.T) {
 
 func TestStrandedTransactionWaitsForTheStore(t *testing.T) {
 	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
-		s.do(&Submit{ID: "tx", Kind: Run, Options: &TaskOptions{Needs: []string{"label:gpu=yes"}, Sharing: importing(nil, []string{"c1"})}})
+		s.do(&record.Submit{ID: "tx", Kind: record.Run, Options: &record.TaskOptions{Needs: []string{"label:gpu=yes"}, Sharing: importing(nil, []string{"c1"})}})
 		s.beginInRound(5)
-		s.join("x", func(c *WorkerUp) { c.Has = []string{"label:gpu=yes"} })
+		s.join("x", func(c *record.WorkerUp) { c.Has = []string{"label:gpu=yes"} })
 		s.reload()
-		s.runUntil(func(*StepInfo) bool { return s.state.Task("tx").State == Running })
-		s.wantState("tx", Running)
-		s.wantRounds(Running, 5)
+		s.runUntil(func(*record.StepInfo) bool { return s.state.Task("tx").State == record.Running })
+		s.wantState("tx", record.Running)
+		s.wantRounds(record.Running, 5)
 		s.wantLosses(0, "")
 	})
 }

@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // Each rule of stretches has a test, in the test file beside the file of that rule. Most tests begin
@@ -28,7 +31,7 @@ type stretchScene struct {
 }
 
 // do applies a command that must succeed.
-func (s *stretchScene) do(c Command) {
+func (s *stretchScene) do(c record.Command) {
 	s.t.Helper()
 	s.scene.do(c)
 	if !s.maySprint {
@@ -43,21 +46,21 @@ type keptDraft struct {
 }
 
 // interval is the StoreEvery of stretchedLoop. The clock of a scene moves only when a test waits.
-const interval = 60 * second
+const interval = 60 * record.Second
 
 // onEachLevel runs a test at each feature level that has stretches. If a level changes a rule, the
 // test of that rule chooses its expectation by s.state.Level.
 func onEachLevel(t *testing.T, test func(*testing.T, *stretchScene)) {
-	onLevelsUpTo(t, NewestLevel, test)
+	onLevelsUpTo(t, record.NewestLevel, test)
 }
 
-// beforeTheDefault is onEachLevel for a rule that the level defaultStretches has replaced.
+// beforeTheDefault is onEachLevel for a rule that the level DefaultStretches has replaced.
 func beforeTheDefault(t *testing.T, test func(*testing.T, *stretchScene)) {
-	onLevelsUpTo(t, defaultStretches-1, test)
+	onLevelsUpTo(t, since.DefaultStretches-1, test)
 }
 
 func onLevelsUpTo(t *testing.T, last uint64, test func(*testing.T, *stretchScene)) {
-	for level := uint64(storedStretches); level <= last; level++ {
+	for level := uint64(since.StoredStretches); level <= last; level++ {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			s := newStretchSceneOfLevel(t, level)
 			test(t, s)
@@ -77,7 +80,9 @@ func forEachCase[T any](t *testing.T, cases map[string]T, test func(*testing.T, 
 	}
 }
 
-func newStretchScene(t *testing.T) *stretchScene { return newStretchSceneOfLevel(t, storedStretches) }
+func newStretchScene(t *testing.T) *stretchScene {
+	return newStretchSceneOfLevel(t, since.StoredStretches)
+}
 
 func newStretchSceneOfLevel(t *testing.T, level uint64) *stretchScene {
 	s := &stretchScene{scene: newSceneOfLevel(t, level), incarnation: 2}
@@ -86,10 +91,10 @@ func newStretchSceneOfLevel(t *testing.T, level uint64) *stretchScene {
 }
 
 // worker returns the registration of a worker that can run everything that these tests submit.
-func (s *stretchScene) worker(id string) *WorkerUp {
-	c := &WorkerUp{Worker: id, Node: id, Incarnation: s.incarnation, Slots: 8}
+func (s *stretchScene) worker(id string) *record.WorkerUp {
+	c := &record.WorkerUp{Worker: id, Node: id, Incarnation: s.incarnation, Slots: 8}
 	c.Has = []string{"arch:amd64", "kind:program", "label:disk=ssd"}
-	for level := uint64(recordedSteps); level <= s.state.Level; level++ {
+	for level := uint64(since.RecordedSteps); level <= s.state.Level; level++ {
 		c.Has = append(c.Has, fmt.Sprint("level:", level))
 	}
 	slices.Sort(c.Has)
@@ -103,14 +108,14 @@ func (s *stretchScene) restartWorker() {
 	s.do(s.worker("w"))
 }
 
-func stretchedLoop(rounds uint64, resume bool) *OpenStep {
+func stretchedLoop(rounds uint64, resume bool) *record.OpenStep {
 	c := loopOf(rounds, resume)
 	c.StoreEvery = interval
 	return c
 }
 
 // loopOfMethods is stretchedLoop with methods of the program "v1", which it uploads.
-func (s *stretchScene) loopOfMethods(rounds uint64) *OpenStep {
+func (s *stretchScene) loopOfMethods(rounds uint64) *record.OpenStep {
 	s.do(uploadOf("v1"))
 	c := stretchedLoop(rounds, false)
 	c.Task = methodCall("", "", "A.Step", "v1")
@@ -134,14 +139,14 @@ func logAfter(rounds uint64) string {
 }
 
 // run returns the report of a task.
-func (s *stretchScene) run(t *TaskRecord) *Complete {
+func (s *stretchScene) run(t *record.Task) *record.Complete {
 	c := s.logReport(t.ID)
 	d, kept := s.state.DraftOf(t), s.drafts[t.Namespace]
 	if d.Count == 0 {
 		kept = keptDraft{stretch: d.Stretch, epoch: t.Epoch, log: s.logOf(t.Namespace)}
 	}
 	if kept.stretch != d.Stretch || kept.epoch != t.Epoch || kept.count != d.Count {
-		c.Status, c.Delta = DraftLost, Delta{}
+		c.Status, c.Delta = record.DraftLost, record.Delta{}
 		return c
 	}
 	switch round, position, _ := s.state.RoundOf(t); {
@@ -153,21 +158,21 @@ func (s *stretchScene) run(t *TaskRecord) *Complete {
 	case d.ReportsSprint != 0:
 		kept.log += strings.TrimPrefix(logAfter(round-1), logAfter(kept.sprintsFrom-1))
 		fallthrough // the last wave has run the parts
-	case t.isPart() && strings.HasPrefix(t.ID, "l/"):
+	case t.IsPart() && strings.HasPrefix(t.ID, "l/"):
 		kept.log += fmt.Sprint(" ", round)
 		for _, name := range strings.Fields(trio[(position+1)%len(trio)] + " " + s.sendsTo) {
 			c.Submits = append(c.Submits, messageOf(t, name, fmt.Sprint("m", round)))
 		}
 	case t.FoldOf != "":
 		kept.log += " fold"
-	case t.callsMethod():
+	case t.CallsMethod():
 		kept.log += " " + kinds.CallIn(t.Body)
 	default:
 		kept.log += " " + string(t.Body)
 	}
 	c.Stretch, c.Draft, c.Delta = d.Stretch, d.Count, logDelta(kept.log)
 	if d.Stretch != 0 && !d.Stores {
-		c.Delta = Delta{}
+		c.Delta = record.Delta{}
 	}
 	kept.count++
 	s.drafts[t.Namespace] = kept
@@ -175,16 +180,16 @@ func (s *stretchScene) run(t *TaskRecord) *Complete {
 }
 
 // messageOf returns a message of the same kind as its sender, which appends a word to the receiver's log.
-func messageOf(sender *TaskRecord, receiver, word string) *Submit {
+func messageOf(sender *record.Task, receiver, word string) *record.Submit {
 	id := sender.ID + "/" + receiver
-	if sender.callsMethod() {
+	if sender.CallsMethod() {
 		return methodCall(id, receiver, word, "")
 	}
-	return &Submit{ID: id, Namespace: receiver, Kind: Run, Body: []byte(word)}
+	return &record.Submit{ID: id, Namespace: receiver, Kind: record.Run, Body: []byte(word)}
 }
 
 // reportIn returns the report of the first task of a namespace, for a test to change and apply.
-func (s *stretchScene) reportIn(namespace string) *Complete {
+func (s *stretchScene) reportIn(namespace string) *record.Complete {
 	s.t.Helper()
 	t := s.state.Head(namespace)
 	if t == nil {
@@ -201,11 +206,11 @@ func (s *stretchScene) runIn(namespaces ...string) {
 	}
 }
 
-func (s *stretchScene) loop() *StepInfo { return s.state.StepInfo("l", nil) }
+func (s *stretchScene) loop() *record.StepInfo { return s.state.StepInfo("l", nil) }
 
 // runUntil runs tasks until a condition holds, or nothing is left to do at the present time.
 // It loads the state again after each report.
-func (s *stretchScene) runUntil(holds func(*StepInfo) bool) {
+func (s *stretchScene) runUntil(holds func(*record.StepInfo) bool) {
 	s.t.Helper()
 	for range 2000 {
 		list, next := s.heads(), s.state.NextDeadline()
@@ -229,25 +234,25 @@ func (s *stretchScene) nextEntry() { s.wait(0) }
 
 func (s *stretchScene) runToRound(round uint64) {
 	s.t.Helper()
-	s.runUntil(func(x *StepInfo) bool { return x.RunningRound == round })
+	s.runUntil(func(x *record.StepInfo) bool { return x.RunningRound == round })
 }
 
 // runToStore runs tasks until a store begins.
 func (s *stretchScene) runToStore() {
 	s.t.Helper()
-	s.runUntil(func(x *StepInfo) bool { return x.Storing })
+	s.runUntil(func(x *record.StepInfo) bool { return x.Storing })
 }
 
 func (s *stretchScene) runToEnd() {
 	s.t.Helper()
-	s.runUntil(func(*StepInfo) bool { return false })
+	s.runUntil(func(*record.StepInfo) bool { return false })
 }
 
 // runToHalfAppliedStore runs the loop until its store is decided, but only c0 shows it. Each member
 // reports as many bytes as one entry applies.
 func (s *stretchScene) runToHalfAppliedStore() {
 	s.t.Helper()
-	large := Item{Key: "v/state", Value: make([]byte, storePortions*s.smallPortion())}
+	large := record.Item{Key: "v/state", Value: make([]byte, loops.StorePortions*s.smallPortion())}
 	s.runToStore()
 	for _, name := range trio {
 		c := s.reportIn(name)
@@ -259,12 +264,12 @@ func (s *stretchScene) runToHalfAppliedStore() {
 }
 
 // asFailure turns a report into that of a task that has panicked.
-func asFailure(c *Complete) *Complete {
-	c.Status, c.Delta, c.Cause = Failure, Delta{}, "panic: x"
+func asFailure(c *record.Complete) *record.Complete {
+	c.Status, c.Delta, c.Cause = record.Failure, record.Delta{}, "panic: x"
 	return c
 }
 
-func (s *stretchScene) failInRound(round uint64) *TaskRecord {
+func (s *stretchScene) failInRound(round uint64) *record.Task {
 	s.t.Helper()
 	s.runToRound(round)
 	failed := s.heads()[1]
@@ -277,12 +282,12 @@ func (s *stretchScene) failInRound(round uint64) *TaskRecord {
 func (s *stretchScene) loseDraft() {
 	s.t.Helper()
 	c := s.reportIn("c0")
-	c.Status, c.Delta, c.Cause = DraftLost, Delta{}, "killed"
-	s.refused(c, Stale, "is lost")
+	c.Status, c.Delta, c.Cause = record.DraftLost, record.Delta{}, "killed"
+	s.refused(c, record.Stale, "is lost")
 }
 
 // wantRounds checks the state of the loop, and that all members show exactly its stored rounds.
-func (s *stretchScene) wantRounds(state TaskState, done uint64) {
+func (s *stretchScene) wantRounds(state record.TaskState, done uint64) {
 	s.t.Helper()
 	if x := s.loop(); x.State != state || x.Done != done {
 		s.t.Fatalf("the loop is %+v, want %s after %d rounds", x, state, done)
@@ -296,11 +301,11 @@ func (s *stretchScene) wantRounds(state TaskState, done uint64) {
 func (s *stretchScene) wantFailureIn(round uint64) {
 	s.t.Helper()
 	s.runToEnd()
-	if s.state.Level < defaultStretches {
-		s.wantRounds(Failed, 1)
+	if s.state.Level < since.DefaultStretches {
+		s.wantRounds(record.Failed, 1)
 		return
 	}
-	s.wantRounds(Failed, round-1)
+	s.wantRounds(record.Failed, round-1)
 }
 
 // wantLosses checks the number of losses, and a part of the cause of the last loss.
@@ -316,7 +321,7 @@ func (s *stretchScene) wantLosses(count uint64, cause string) {
 func (s *stretchScene) wantRepetition(cause string) {
 	s.t.Helper()
 	s.wantLosses(1, cause)
-	s.wantRounds(Running, 1)
+	s.wantRounds(record.Running, 1)
 	s.wantSuccess()
 	s.wantLosses(1, cause)
 }
@@ -325,5 +330,5 @@ func (s *stretchScene) wantRepetition(cause string) {
 func (s *stretchScene) wantSuccess() {
 	s.t.Helper()
 	s.runToEnd()
-	s.wantRounds(Succeeded, s.loop().Rounds)
+	s.wantRounds(record.Succeeded, s.loop().Rounds)
 }

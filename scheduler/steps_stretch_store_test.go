@@ -6,26 +6,30 @@ import (
 	"testing"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestStretchMakesOneVersion(t *testing.T) {
 	s := newStretchScene(t)
 	s.do(stretchedLoop(9, false))
 	s.runToRound(8)
-	s.wantRounds(Running, 1)
+	s.wantRounds(record.Running, 1)
 	before := s.state.Namespace("c0").Version
-	s.runUntil(func(x *StepInfo) bool { return x.Storing && x.Cells == 1 })
-	s.wantRounds(Running, 1)
+	s.runUntil(func(x *record.StepInfo) bool { return x.Storing && x.Cells == 1 })
+	s.wantRounds(record.Running, 1)
 	s.runToEnd()
-	s.wantRounds(Succeeded, 9)
+	s.wantRounds(record.Succeeded, 9)
 	if got := s.state.Namespace("c0").Version - before; got != 1 {
 		t.Errorf("eight rounds have made %d versions", got)
 	}
 	if got := len(s.state.Finished("", "", 100)); got != 2*len(trio) {
 		t.Errorf("%d tasks are kept, want the sets and the last parts", got)
 	}
-	s.do(&ChangeStep{ID: "l", Change: UndoStep})
-	s.do(&Submit{ID: "undo", Namespace: "c0", Kind: Restore, Body: UndoBody("l")})
+	s.do(&record.ChangeStep{ID: "l", Change: record.UndoStep})
+	s.do(&record.Submit{ID: "undo", Namespace: "c0", Kind: record.Restore, Body: record.UndoBody("l")})
 	s.wantLog("c0", ">")
 }
 
@@ -47,7 +51,7 @@ func (s *stretchScene) storeLargeValue(member, value string) {
 	s.t.Helper()
 	s.do(uploadOf(value))
 	c := s.reportIn(member)
-	c.Delta.Put = append(c.Delta.Put, Item{Key: "v/state", Manifest: manifestOf(value)})
+	c.Delta.Put = append(c.Delta.Put, record.Item{Key: "v/state", Manifest: manifestOf(value)})
 	s.do(c)
 }
 
@@ -57,7 +61,7 @@ func TestReportedDraftKeepsItsChunksUntilTheLastReport(t *testing.T) {
 		s.runToStore()
 		s.storeLargeValue("c0", "large")
 		s.do(uploadOf("unused"))
-		s.wait(UploadLease + second)
+		s.wait(record.UploadLease + record.Second)
 		if s.state.Part(uploadOf("unused").Hash) != nil {
 			t.Fatal("unused chunks have not expired")
 		}
@@ -78,7 +82,7 @@ func TestLostStoreFreesItsChunks(t *testing.T) {
 		s.storeLargeValue("c0", "large")
 		s.restartWorker()
 		s.wantRepetition("")
-		s.wait(UploadLease + second)
+		s.wait(record.UploadLease + record.Second)
 		if s.state.Part(uploadOf("large").Hash) != nil {
 			t.Error("the chunk stays")
 		}
@@ -91,11 +95,11 @@ func TestLoopThatIsRemovedDuringAStoreFreesItsChunks(t *testing.T) {
 		s.runToStore()
 		s.runIn("c0")
 		s.storeLargeValue("c2", "large")
-		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
-		s.do(&WorkerLost{Worker: "w", Incarnation: s.incarnation, Cause: "no heartbeat"})
-		s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.WorkerLost{Worker: "w", Incarnation: s.incarnation, Cause: "no heartbeat"})
+		s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
 		s.runToEnd()
-		s.wait(UploadLease + second)
+		s.wait(record.UploadLease + record.Second)
 		if s.loop() != nil || s.state.Part(uploadOf("large").Hash) != nil {
 			t.Errorf("the chunk or the loop stays: %+v", s.loop())
 		}
@@ -104,16 +108,16 @@ func TestLoopThatIsRemovedDuringAStoreFreesItsChunks(t *testing.T) {
 
 func TestStoreThatFailsItsChecksIsALoss(t *testing.T) {
 	type row struct {
-		change func(*Complete)
+		change func(*record.Complete)
 		cause  string
 	}
-	var tooMany []Item // together with the log
-	for i := range MaxItems {
-		tooMany = append(tooMany, Item{Key: fmt.Sprintf("v/x%06d", i), Value: []byte{1}})
+	var tooMany []record.Item // together with the log
+	for i := range record.MaxItems {
+		tooMany = append(tooMany, record.Item{Key: fmt.Sprintf("v/x%06d", i), Value: []byte{1}})
 	}
 	forEachCase(t, map[string]row{
-		"the namespace is at its limit": {func(c *Complete) { c.Delta.Put = slices.Concat(c.Delta.Put, tooMany) }, "the limit is"},
-		"a value cannot be encoded":     {func(c *Complete) { asFailure(c) }, "c2 could not be stored: panic: x"},
+		"the namespace is at its limit": {func(c *record.Complete) { c.Delta.Put = slices.Concat(c.Delta.Put, tooMany) }, "the limit is"},
+		"a value cannot be encoded":     {func(c *record.Complete) { asFailure(c) }, "c2 could not be stored: panic: x"},
 	}, func(_ *testing.T, s *stretchScene, x row) {
 		s.beginInRound(9)
 		s.runToStore()
@@ -131,8 +135,8 @@ func TestCancelledStoreIsALoss(t *testing.T) {
 		s.beginInRound(9)
 		s.runToStore()
 		id := s.state.Head("c1").ID
-		s.do(&Cancel{ID: id})
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{id, 1}}})
+		s.do(&record.Cancel{ID: id})
+		s.do(&record.Return{Worker: "w", Incarnation: s.incarnation, Attempts: []record.AttemptRef{{Task: id, Number: 1}}})
 		s.wantRepetition("was cancelled")
 	})
 }
@@ -144,7 +148,7 @@ func TestMessageThatIsCancelledDuringAStoreFailsTheLoop(t *testing.T) {
 		message := s.state.Head("c0").ID + "/outside"
 		s.sendsTo = "outside"
 		s.runToStore()
-		s.do(&Cancel{ID: message})
+		s.do(&record.Cancel{ID: message})
 		s.wantFailureIn(5)
 		s.wantLosses(0, "")
 	})
@@ -154,29 +158,29 @@ func TestMessageThatIsCancelledDuringAStoreFailsTheLoop(t *testing.T) {
 func TestRefusedTaskOfAStoreIsALoss(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.do(secureAtOnce)
-		s.do(&CreateToken{Grant: Grant{Name: "ann", Key: testKey("ann"), Role: RoleRun, Namespaces: allNames, Queues: allNames}})
-		token := TokenID("ann", testKey("ann"))
-		s.do(WithToken(token, stretchedLoop(9, false)))
+		s.do(&record.CreateToken{Grant: record.Grant{Name: "ann", Key: testKey("ann"), Role: record.RoleRun, Namespaces: allNames, Queues: allNames}})
+		token := record.TokenID("ann", testKey("ann"))
+		s.do(record.WithToken(token, stretchedLoop(9, false)))
 		s.runToRound(9)
 		s.runIn(trio...)
-		s.do(&RemoveToken{ID: token})
+		s.do(&record.RemoveToken{ID: token})
 		s.runToEnd()
-		if s.state.Level >= RequestedStores {
-			s.wantRounds(Succeeded, 9)
+		if s.state.Level >= since.RequestedStores {
+			s.wantRounds(record.Succeeded, 9)
 			return
 		}
-		s.wantRounds(Failed, 1)
+		s.wantRounds(record.Failed, 1)
 		s.wantLosses(1, "token")
 	})
 }
 
 // reportedTasks is an observer that lists the tasks whose reports are accepted.
 type reportedTasks struct {
-	noObserver
+	retention.NoObserver
 	ids []string
 }
 
-func (o *reportedTasks) Reported(t *TaskRecord, _ *Complete) { o.ids = append(o.ids, t.ID) }
+func (o *reportedTasks) Reported(t *record.Task, _ *record.Complete) { o.ids = append(o.ids, t.ID) }
 
 // Without this event, the log of attempts would show the store as returned.
 func TestObserverSeesTheReportOfAStore(t *testing.T) {
@@ -184,7 +188,7 @@ func TestObserverSeesTheReportOfAStore(t *testing.T) {
 		s.beginInRound(9)
 		s.runToStore()
 		seen := &reportedTasks{}
-		s.state.retention.observer = seen
+		s.state.retention.Observer = seen
 		c := s.reportIn("c0")
 		s.do(c)
 		if !slices.Equal(seen.ids, []string{c.Task}) {
@@ -196,7 +200,7 @@ func TestObserverSeesTheReportOfAStore(t *testing.T) {
 func TestTasksOfAStoreComeInPortions(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(9)
-		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.runToStore()
 		for want := 1; want <= len(trio); want++ {
 			if got := s.loop().Cells; got != want {
@@ -227,24 +231,24 @@ func TestFurtherCommandOfAnEntryAppliesNoMoreOfAStore(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(9)
 		s.runToHalfAppliedStore()
-		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 		s.wantLog("c1", logAfter(1))
 	})
 }
 
 func TestDamagedRecordOfAStoreIsNotApplied(t *testing.T) {
-	record := func(version byte, delta []byte) []byte {
+	entry := func(version byte, delta []byte) []byte {
 		return wire.AppendBytes(wire.AppendString([]byte{version}, "c0"), delta)
 	}
 	delta := logDelta("x")
 	whole := delta.Encode()
-	if namespace, got := decodeStaged(record(recordVersion, whole)); namespace != "c0" || !slices.Equal(got.Encode(), whole) {
+	if namespace, got := loops.DecodeStaged(entry(record.RecordVersion, whole)); namespace != "c0" || !slices.Equal(got.Encode(), whole) {
 		t.Fatalf("the intact record has %+v for %q", got, namespace)
 	}
 	for name, b := range map[string][]byte{
-		"another version": record(recordVersion+1, whole),
-		"a cut delta":     record(recordVersion, whole[:len(whole)/2]),
-		"a further byte":  append(record(recordVersion, whole), 0),
+		"another version": entry(record.RecordVersion+1, whole),
+		"a cut delta":     entry(record.RecordVersion, whole[:len(whole)/2]),
+		"a further byte":  append(entry(record.RecordVersion, whole), 0),
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer func() {
@@ -252,7 +256,7 @@ func TestDamagedRecordOfAStoreIsNotApplied(t *testing.T) {
 					t.Error("the record is accepted")
 				}
 			}()
-			decodeStaged(b)
+			loops.DecodeStaged(b)
 		})
 	}
 }
@@ -262,7 +266,7 @@ func TestDecidedStoreCannotBeLost(t *testing.T) {
 		"the worker restarts": (*stretchScene).restartWorker,
 		"a deployment comes":  func(s *stretchScene) { s.deployTo("c*") },
 		"the user removes the loop": func(s *stretchScene) {
-			s.refused(&ChangeStep{ID: "l", Change: RemoveStep}, Conflict, "still runs")
+			s.refused(&record.ChangeStep{ID: "l", Change: record.RemoveStep}, record.Conflict, "still runs")
 		},
 	}, func(_ *testing.T, s *stretchScene, event func(*stretchScene)) {
 		s.beginInRound(9)

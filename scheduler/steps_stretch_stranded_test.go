@@ -1,18 +1,22 @@
 package scheduler
 
-import "testing"
+import (
+	"testing"
+
+	"farm/scheduler/record"
+)
 
 func TestLastWorkerLeavesInTheFirstRoundOfAStretch(t *testing.T) {
 	returnPart := func(s *stretchScene) {
 		part := s.state.Head("c1")
-		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{part.ID, part.Attempt}}})
+		s.do(&record.Return{Worker: "w", Incarnation: s.incarnation, Attempts: []record.AttemptRef{{Task: part.ID, Number: part.Attempt}}})
 	}
 	runPart := func(s *stretchScene) { s.runIn("c0") }
 	drain := func(s *stretchScene) { s.drain("w") }
 	for name, events := range map[string][]func(*stretchScene){
 		"the draft comes first": {runPart, drain, returnPart},
 		"the draft comes last":  {drain, returnPart, runPart},
-		"the drain comes last":  {runPart, func(s *stretchScene) { s.do(&SetQueue{Name: DefaultQueue, Concurrency: new(uint32(1))}) }, returnPart, drain},
+		"the drain comes last":  {runPart, func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(1))}) }, returnPart, drain},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlannedEnds(t, func(t *testing.T, s *stretchScene) {

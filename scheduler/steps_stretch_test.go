@@ -6,31 +6,35 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestEventsThatEndAStretch(t *testing.T) {
 	for name, x := range map[string]struct {
 		event func(*stretchScene)
-		state TaskState
+		state record.TaskState
 	}{
-		"the time is over":      {func(s *stretchScene) { s.wait(60 * second) }, Running},
-		"a stop":                {func(s *stretchScene) { s.do(&ChangeStep{ID: "l", Change: StopStep}) }, Cancelled},
-		"the flag is left out":  {func(s *stretchScene) { s.do(loopOf(100, false)) }, Running},
-		"the worker will leave": {func(s *stretchScene) { s.do(&WorkerOffers{"w", s.incarnation, Offer{Ends: s.now + second}}) }, Running},
+		"the time is over":     {func(s *stretchScene) { s.wait(60 * record.Second) }, record.Running},
+		"a stop":               {func(s *stretchScene) { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }, record.Cancelled},
+		"the flag is left out": {func(s *stretchScene) { s.do(loopOf(100, false)) }, record.Running},
+		"the worker will leave": {func(s *stretchScene) {
+			s.do(&record.WorkerOffers{Worker: "w", Incarnation: s.incarnation, Offer: record.Offer{Ends: s.now + record.Second}})
+		}, record.Running},
 		"all vote": {func(s *stretchScene) {
 			for _, part := range s.heads() {
 				c := s.run(part)
 				c.VotesToStop = true
 				s.do(c)
 			}
-		}, Succeeded},
+		}, record.Succeeded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStretchScene(t)
 			s.do(stretchedLoop(100, false))
 			s.runToRound(5)
 			x.event(s)
-			s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
+			s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
 			s.wantRounds(x.state, 5)
 		})
 	}
@@ -38,16 +42,16 @@ func TestEventsThatEndAStretch(t *testing.T) {
 
 func TestFilesEndAStretch(t *testing.T) {
 	s := newBank(t)
-	s.want(OK, "", &RaiseLevel{storedStretches})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.StoredStretches})
 	has := append(slices.Clone(runsEverything), "level:10", "level:9")
 	slices.Sort(has)
-	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: has})
-	s.want(OK, "", uploadOf("frame"))
-	s.want(OK, "", &OpenStep{ID: "l", Group: []string{"plate"}, Rounds: 9, StoreEvery: second, Task: methodCall("", "", "A.Pay", "v1")})
-	for _, c := range []Complete{{}, {}, {Files: ManifestOf("frame")}, {}} { // the last one stores
+	s.want(record.OK, "", &record.WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: has})
+	s.want(record.OK, "", uploadOf("frame"))
+	s.want(record.OK, "", &record.OpenStep{ID: "l", Group: []string{"plate"}, Rounds: 9, StoreEvery: record.Second, Task: methodCall("", "", "A.Pay", "v1")})
+	for _, c := range []record.Complete{{}, {}, {Files: ManifestOf("frame")}, {}} { // the last one stores
 		task := s.state.Head("plate")
 		d := s.state.DraftOf(task)
-		c.Status, c.Stretch, c.Draft = Success, d.Stretch, d.Count
+		c.Status, c.Stretch, c.Draft = record.Success, d.Stretch, d.Count
 		s.report(task.ID, c)
 	}
 	if x := s.state.StepInfo("l", nil); x.Done != 3 || x.RunningRound != 4 {
@@ -60,14 +64,14 @@ func TestOnlyStoredRoundsLeaveTheGroup(t *testing.T) {
 	s.do(stretchedLoop(9, false))
 	s.runToRound(4)
 	s.sendsTo = "outside"
-	s.runUntil(func(*StepInfo) bool { return s.state.Head("outside") != nil })
+	s.runUntil(func(*record.StepInfo) bool { return s.state.Head("outside") != nil })
 	s.wantLog("c0", logAfter(3)+" 4")
 	s.runToRound(8)
 	if got := s.loop().StoresBecause; !strings.Contains(got, "leave the group") {
 		t.Errorf("the loop stores because %q", got)
 	}
 	s.runToEnd()
-	s.wantRounds(Succeeded, 9)
+	s.wantRounds(record.Succeeded, 9)
 }
 
 // wantInterval checks the length of the stretch that has just begun, and runs it to its store.
@@ -76,10 +80,10 @@ func (s *stretchScene) wantInterval(length int64) {
 	done := s.loop().Done
 	s.waitAsShortRounds(length - 1)
 	s.runToRound(done + 2)
-	s.wantRounds(Running, done)
+	s.wantRounds(record.Running, done)
 	s.wait(1)
 	s.runToRound(done + 3)
-	s.wantRounds(Running, done+2)
+	s.wantRounds(record.Running, done+2)
 }
 
 // loseStretches loses some stretches in a row, and runs the loop to the beginning of the next one.
@@ -123,11 +127,11 @@ func TestStoreDoublesTheIntervalUpToTheFlag(t *testing.T) {
 func TestFirstRoundAfterAResumptionIsOrdinary(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(3)
-		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 		s.runToEnd()
 		s.do(stretchedLoop(9, true))
 		s.runToRound(8)
-		s.wantRounds(Running, 4)
+		s.wantRounds(record.Running, 4)
 	})
 }
 
@@ -148,9 +152,9 @@ func TestStopBetweenTwoRoundsKeepsTheStretch(t *testing.T) {
 		s.runIn("c0", "c1", "c2", "c0", "c1")
 		s.state.useUpPortions()
 		s.runIn("c2")
-		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 		s.runToEnd()
-		s.wantRounds(Cancelled, 5)
+		s.wantRounds(record.Cancelled, 5)
 	})
 }
 
@@ -158,11 +162,11 @@ func TestFullMemoryEndsAStretch(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.runIn(trio...) // the parts, whose messages would wait for memory
-		s.do(&SetMemory{Bytes: 1, Node: "n"})
-		s.runUntil(func(x *StepInfo) bool { return x.RunningRound > 5 })
-		s.wantRounds(Running, 5)
-		s.do(&SetMemory{})
-		s.wait(second)
+		s.do(&record.SetMemory{Bytes: 1, Node: "n"})
+		s.runUntil(func(x *record.StepInfo) bool { return x.RunningRound > 5 })
+		s.wantRounds(record.Running, 5)
+		s.do(&record.SetMemory{})
+		s.wait(record.Second)
 		s.wantSuccess()
 	})
 }
@@ -170,11 +174,11 @@ func TestFullMemoryEndsAStretch(t *testing.T) {
 func TestLossNamesTheFullMemory(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)
-		s.do(&SetMemory{Bytes: 1, Node: "n"})
+		s.do(&record.SetMemory{Bytes: 1, Node: "n"})
 		s.do(s.reportWithMessages(10))
-		s.do(&SetMemory{})
+		s.do(&record.SetMemory{})
 		s.wait(firstMemoryWait)
-		if s.state.Level < namedDiscards {
+		if s.state.Level < since.NamedDiscards {
 			s.wantRepetition("the worker that had namespace c0 was lost or takes no more tasks")
 			return
 		}
@@ -185,7 +189,7 @@ func TestLossNamesTheFullMemory(t *testing.T) {
 func TestWorkerOfAnEarlierLevelGetsNoTaskOfTheLoop(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.incarnation++
-		s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: s.incarnation, Slots: 8, Has: []string{"level:9"}})
+		s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: s.incarnation, Slots: 8, Has: []string{"level:9"}})
 		s.do(stretchedLoop(9, false))
 		if list := s.state.Assigned("w"); len(list) > 0 {
 			t.Fatalf("the worker has got %s", list[0].ID)
@@ -197,14 +201,14 @@ func TestWorkerOfAnEarlierLevelGetsNoTaskOfTheLoop(t *testing.T) {
 
 // Such a message may need another worker than the one with the draft, or wait for a long time.
 func TestUnsuitableMessageWaitsForAStore(t *testing.T) {
-	forEachCase(t, map[string]*TaskOptions{
-		"other resources": {Requires: &Requirements{Amounts: resources.Amounts{CPUs: 2}}},
+	forEachCase(t, map[string]*record.TaskOptions{
+		"other resources": {Requires: &record.Requirements{Amounts: resources.Amounts{CPUs: 2}}},
 		"a further need":  {Needs: []string{"label:disk=ssd"}},
-		"a dependency":    {Timing: Timing{After: []string{"init-c0"}, AfterWhen: AllFinished}},
+		"a dependency":    {Timing: record.Timing{After: []string{"init-c0"}, AfterWhen: record.AllFinished}},
 		"an import":       {Sharing: importing([]string{"other"}, nil)},
-	}, func(_ *testing.T, s *stretchScene, options *TaskOptions) {
+	}, func(_ *testing.T, s *stretchScene, options *record.TaskOptions) {
 		s.beginInRound(5)
-		s.wantStoreBeforeMessage(options.clone())
+		s.wantStoreBeforeMessage(options.Clone())
 	})
 }
 
@@ -219,15 +223,15 @@ func TestMessageOfAnotherKindWaitsForAStore(t *testing.T) {
 
 // wantStoreBeforeMessage lets c0 send a cell with some options in round 5, and checks that all
 // members are stored when that message starts.
-func (s *stretchScene) wantStoreBeforeMessage(options *TaskOptions) {
+func (s *stretchScene) wantStoreBeforeMessage(options *record.TaskOptions) {
 	s.t.Helper()
 	c := s.reportIn("c0")
-	message := &Submit{ID: c.Task + "/1", Namespace: "c1", Kind: Run, Body: []byte("m5"), Options: options}
-	c.Submits = []*Submit{message}
+	message := &record.Submit{ID: c.Task + "/1", Namespace: "c1", Kind: record.Run, Body: []byte("m5"), Options: options}
+	c.Submits = []*record.Submit{message}
 	s.do(c)
 	s.runIn("c1", "c2")
-	s.runUntil(func(*StepInfo) bool { return s.state.Task(message.ID).State == Running })
-	s.wantState(message.ID, Running)
+	s.runUntil(func(*record.StepInfo) bool { return s.state.Task(message.ID).State == record.Running })
+	s.wantState(message.ID, record.Running)
 	for _, name := range trio {
 		s.wantLog(name, logAfter(4)+" 5")
 	}
@@ -236,10 +240,10 @@ func (s *stretchScene) wantStoreBeforeMessage(options *TaskOptions) {
 func TestMessageWithTheNeedsOfThePartsRunsOnTheDraft(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		loop := s.loopOfMethods(9) // its messages get the architecture of the program as a need
-		loop.Task.Options.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
+		loop.Task.Options.Requires = &record.Requirements{Amounts: resources.Amounts{CPUs: 1}}
 		s.do(loop)
 		s.runToRound(8)
-		s.wantRounds(Running, 1)
+		s.wantRounds(record.Running, 1)
 		s.wantSuccess()
 	})
 }
@@ -255,7 +259,7 @@ func TestFilesDoNotHideAMessageThatLeavesTheGroup(t *testing.T) {
 		c := s.reportIn("c1")
 		c.Files = manifestOf("frame")
 		s.do(c)
-		s.runUntil(func(*StepInfo) bool { return s.state.Head("outside") != nil })
+		s.runUntil(func(*record.StepInfo) bool { return s.state.Head("outside") != nil })
 		s.wantLog("c0", logAfter(4)+" 5")
 	})
 }
@@ -272,10 +276,10 @@ func TestLoopExplainsEarlyStoresWhileTheyLast(t *testing.T) {
 		s.do(stretchedLoop(100, false))
 		s.runToRound(3)
 		for _, first := range []uint64{3, 7} {
-			s.do(&WorkerOffers{Worker: "w", Incarnation: s.incarnation, Offer: Offer{Ends: s.now + second}})
+			s.do(&record.WorkerOffers{Worker: "w", Incarnation: s.incarnation, Offer: record.Offer{Ends: s.now + record.Second}})
 			wantReason(first+1, "") // one early store is no news
 			wantReason(first+2, "a worker is near the end of its lifetime")
-			s.do(&WorkerOffers{Worker: "w", Incarnation: s.incarnation})
+			s.do(&record.WorkerOffers{Worker: "w", Incarnation: s.incarnation})
 			wantReason(first+4, "")
 		}
 	})

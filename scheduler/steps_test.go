@@ -9,29 +9,33 @@ import (
 
 	"farm/internal/work/kinds"
 	"farm/internal/work/source"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 var trio = []string{"c0", "c1", "c2"}
 
 func newStepScene(t *testing.T) *scene {
 	s := newScene(t, 8)
-	s.do(&RaiseLevel{recordedSteps})
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 2, Slots: 8, Has: []string{"level:10", "level:9"}})
+	s.do(&record.RaiseLevel{Level: since.RecordedSteps})
+	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 2, Slots: 8, Has: []string{"level:10", "level:9"}})
 	for _, name := range trio {
 		s.setLog("init-"+name, name)
 	}
 	return s
 }
 
-func logDelta(text string) Delta { return Delta{Put: []Item{{Key: "v/log", Value: []byte(text)}}} }
+func logDelta(text string) record.Delta {
+	return record.Delta{Put: []record.Item{{Key: "v/log", Value: []byte(text)}}}
+}
 
 func (s *scene) setLog(id, name string) {
 	d := logDelta(">")
-	s.do(&Submit{ID: id, Namespace: name, Kind: Patch, Body: d.Encode()})
+	s.do(&record.Submit{ID: id, Namespace: name, Kind: record.Patch, Body: d.Encode()})
 }
 
 func (s *scene) logOf(name string) string {
-	it, _, _ := s.state.namespaces.item(name, "v/log")
+	it, _, _ := s.state.namespaces.Item(name, "v/log")
 	return string(it.Value)
 }
 
@@ -44,25 +48,25 @@ func (s *scene) wantLog(name, want string) {
 
 func (s *scene) part(step string, position int) {
 	s.t.Helper()
-	s.do(&Submit{ID: fmt.Sprint(step, "-", position), Namespace: trio[position], Kind: Run, Body: []byte(step), Step: step})
+	s.do(&record.Submit{ID: fmt.Sprint(step, "-", position), Namespace: trio[position], Kind: record.Run, Body: []byte(step), Step: step})
 }
 
 // logReport returns the report of a task that appends its body to the log of its namespace. It
 // sends that body and its namespace to each receiver.
-func (s *scene) logReport(id string, receivers ...string) *Complete {
+func (s *scene) logReport(id string, receivers ...string) *record.Complete {
 	s.t.Helper()
-	t := s.wantState(id, Running)
-	c := &Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Epoch: t.Epoch,
-		BaseVersion: s.state.namespaces.get(t.Namespace).Version, Delta: logDelta(s.logOf(t.Namespace) + " " + string(t.Body))}
+	t := s.wantState(id, record.Running)
+	c := &record.Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: record.Success, Epoch: t.Epoch,
+		BaseVersion: s.state.namespaces.Get(t.Namespace).Version, Delta: logDelta(s.logOf(t.Namespace) + " " + string(t.Body))}
 	for i, name := range receivers {
-		c.Submits = append(c.Submits, &Submit{ID: fmt.Sprint(id, "/", i), Namespace: name, Kind: Run, Body: []byte(string(t.Body) + t.Namespace)})
+		c.Submits = append(c.Submits, &record.Submit{ID: fmt.Sprint(id, "/", i), Namespace: name, Kind: record.Run, Body: []byte(string(t.Body) + t.Namespace)})
 	}
 	return c
 }
 
 // heads returns the tasks that a worker could report now.
-func (s *scene) heads() []*TaskRecord {
-	return s.state.live.where(func(t *TaskRecord) bool { return t.State == Running && s.state.Head(t.Namespace) == t })
+func (s *scene) heads() []*record.Task {
+	return s.state.live.Where(func(t *record.Task) bool { return t.State == record.Running && s.state.Head(t.Namespace) == t })
 }
 
 func (s *scene) runHeads() {
@@ -73,9 +77,9 @@ func (s *scene) runHeads() {
 
 func TestStepsNeedTheLevel(t *testing.T) {
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{recordedSteps - 1})
-	s.refused(&OpenStep{ID: "a", Group: trio}, Invalid, "feature level 9")
-	s.refused(&ChangeStep{ID: "a", Change: SealStep}, Invalid, "feature level 9")
+	s.do(&record.RaiseLevel{Level: since.RecordedSteps - 1})
+	s.refused(&record.OpenStep{ID: "a", Group: trio}, record.Invalid, "feature level 9")
+	s.refused(&record.ChangeStep{ID: "a", Change: record.SealStep}, record.Invalid, "feature level 9")
 }
 
 func TestMessageWaitsForItsPart(t *testing.T) {
@@ -84,11 +88,11 @@ func TestMessageWaitsForItsPart(t *testing.T) {
 		want  string
 	}{
 		"the part comes":   {func(s *scene) { s.part("a", 1) }, "> a ac0"},
-		"the client seals": {func(s *scene) { s.do(&ChangeStep{ID: "a", Change: SealStep}) }, "> ac0"},
+		"the client seals": {func(s *scene) { s.do(&record.ChangeStep{ID: "a", Change: record.SealStep}) }, "> ac0"},
 		"the client dies":  {func(s *scene) { s.wait(s.state.NextDeadline() - s.now) }, "> ac0"},
 		"the part waits for it": {func(s *scene) {
 			s.part("a", 1)
-			s.end("a-1", Blocked)
+			s.end("a-1", record.Blocked)
 			if hasPart, _ := s.state.StepsIn("c1"); !hasPart {
 				s.t.Error("a reader does not learn of the blocked part")
 			}
@@ -96,11 +100,11 @@ func TestMessageWaitsForItsPart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStepScene(t)
-			s.do(&OpenStep{ID: "a", Group: trio})
+			s.do(&record.OpenStep{ID: "a", Group: trio})
 			s.part("a", 0)
 			s.do(s.logReport("a-0", "c1"))
 			s.reload()
-			s.wantState("a-0/0", Queued)
+			s.wantState("a-0/0", record.Queued)
 			x.event(s)
 			s.runHeads()
 			s.wantLog("c1", x.want)
@@ -114,35 +118,35 @@ func TestMessageWaitsForItsPart(t *testing.T) {
 func TestUndoOfManySteps(t *testing.T) {
 	s := newStepScene(t)
 	var before []string
-	for i := range maxTrailSteps + 1 {
+	for i := range record.MaxTrailSteps + 1 {
 		id := fmt.Sprint("s", i)
 		before = append(before, s.logOf("c0"))
-		s.do(&OpenStep{ID: id, Group: trio[:2]})
+		s.do(&record.OpenStep{ID: id, Group: trio[:2]})
 		s.part(id, 0)
-		s.do(s.logReport(id+"-0", append(slices.Repeat(trio[:1], 2*HistoryVersions), "c1")...)) // c1 never gets its part
-		s.end(id+"-0/0", Permanent)
+		s.do(s.logReport(id+"-0", append(slices.Repeat(trio[:1], 2*record.HistoryVersions), "c1")...)) // c1 never gets its part
+		s.end(id+"-0/0", record.Permanent)
 		s.runHeads()
 	}
-	for i := maxTrailSteps; i > 0; i-- {
+	for i := record.MaxTrailSteps; i > 0; i-- {
 		id := fmt.Sprint("s", i)
-		s.refused(&ChangeStep{ID: fmt.Sprint("s", i-1), Change: UndoStep}, Conflict, "later work")
-		s.do(&ChangeStep{ID: id, Change: UndoStep})
+		s.refused(&record.ChangeStep{ID: fmt.Sprint("s", i-1), Change: record.UndoStep}, record.Conflict, "later work")
+		s.do(&record.ChangeStep{ID: id, Change: record.UndoStep})
 		s.reload()
-		s.do(&Submit{ID: "undo" + id, Namespace: "c0", Kind: Restore, Body: UndoBody(id)})
+		s.do(&record.Submit{ID: "undo" + id, Namespace: "c0", Kind: record.Restore, Body: record.UndoBody(id)})
 		s.wantLog("c0", before[i])
-		s.refused(&Retry{ID: id + "-0/0"}, NotFound, "")
-		s.refused(&Retry{ID: id + "-0/20"}, NotFound, "")
-		s.refused(&OpenStep{ID: id, Group: trio[:2]}, Conflict, "was undone")
+		s.refused(&record.Retry{ID: id + "-0/0"}, record.NotFound, "")
+		s.refused(&record.Retry{ID: id + "-0/20"}, record.NotFound, "")
+		s.refused(&record.OpenStep{ID: id, Group: trio[:2]}, record.Conflict, "was undone")
 	}
-	s.refused(&ChangeStep{ID: "s0", Change: UndoStep}, Conflict, "the last 8 steps")
+	s.refused(&record.ChangeStep{ID: "s0", Change: record.UndoStep}, record.Conflict, "the last 8 steps")
 }
 
-func loopOf(rounds uint64, resume bool) *OpenStep {
-	return &OpenStep{ID: "l", Group: trio, Rounds: rounds, Resume: resume, Task: &Submit{Kind: Run, Body: []byte("x"), Timeout: 7}}
+func loopOf(rounds uint64, resume bool) *record.OpenStep {
+	return &record.OpenStep{ID: "l", Group: trio, Rounds: rounds, Resume: resume, Task: &record.Submit{Kind: record.Run, Body: []byte("x"), Timeout: 7}}
 }
 
 // roundReport lets each part send to all namespaces, and each of these messages to c0.
-func (s *scene) roundReport(t *TaskRecord) *Complete {
+func (s *scene) roundReport(t *record.Task) *record.Complete {
 	if t.Timeout != 7 {
 		s.t.Fatalf("task %s lacks the timeout of its loop", t.ID)
 	}
@@ -158,9 +162,9 @@ func TestBrokenLoopEqualsUnbrokenOne(t *testing.T) {
 	)
 	for seed := range uint64(12) {
 		s, rnd := newStepScene(t), rand.New(rand.NewPCG(seed, 0))
-		s.do(&SetMemory{Bytes: 100_000 << (seed % 2 * 10), Node: "n"})
+		s.do(&record.SetMemory{Bytes: 100_000 << (seed % 2 * 10), Node: "n"})
 		s.do(loopOf(rounds, false))
-		for i := 0; s.state.StepInfo("l", nil).State != Succeeded; i++ {
+		for i := 0; s.state.StepInfo("l", nil).State != record.Succeeded; i++ {
 			if i == 2000 {
 				t.Fatalf("seed %d: the loop hangs: %+v", seed, s.state.StepInfo("l", nil))
 			}
@@ -181,22 +185,22 @@ func TestBrokenLoopEqualsUnbrokenOne(t *testing.T) {
 	}
 }
 
-func (s *scene) loopEvent(rnd *rand.Rand) Command {
+func (s *scene) loopEvent(rnd *rand.Rand) record.Command {
 	heads, failed := s.heads(), s.state.StepDetails("l", nil).Failed
-	live := s.state.live.where(func(*TaskRecord) bool { return true })
+	live := s.state.live.Where(func(*record.Task) bool { return true })
 	switch n := rnd.IntN(20); {
 	case n == 0:
-		return &ChangeStep{ID: "l", Change: StopStep}
+		return &record.ChangeStep{ID: "l", Change: record.StopStep}
 	case n == 1 && len(live) > 0:
-		return &Cancel{ID: live[rnd.IntN(len(live))].ID}
+		return &record.Cancel{ID: live[rnd.IntN(len(live))].ID}
 	case n < 5 && len(failed) > 0:
-		return &Retry{ID: failed[rnd.IntN(len(failed))].ID}
+		return &record.Retry{ID: failed[rnd.IntN(len(failed))].ID}
 	case len(heads) == 0:
 		return loopOf(3, n%2 == 0)
 	}
 	c := s.roundReport(heads[rnd.IntN(len(heads))])
 	if rnd.IntN(8) == 0 {
-		c.Status = Permanent
+		c.Status = record.Permanent
 	}
 	return c
 }
@@ -205,7 +209,7 @@ func TestLoopKeepsNothingOfItsRounds(t *testing.T) {
 	recordsAfter := func(rounds uint64) int {
 		s := newStepScene(t)
 		idle := s.state.memoryUsed()
-		s.do(loopOf(maxRounds, false))
+		s.do(loopOf(record.MaxRounds, false))
 		for list := s.heads(); len(list) > 0; list = s.heads() {
 			round, position, _ := s.state.RoundOf(list[0])
 			c := s.roundReport(list[0])
@@ -217,9 +221,9 @@ func TestLoopKeepsNothingOfItsRounds(t *testing.T) {
 			t.Errorf("got %+v and %d bytes, want %d rounds and %d bytes", x, s.state.memoryUsed(), rounds, idle)
 		}
 		records := len(s.state.settled())
-		s.wait(MaxKeep)
+		s.wait(record.MaxKeep)
 		for key := range s.state.settled() {
-			if key[0] == 'S' && !strings.HasPrefix(key, trailPrefix) && !strings.HasPrefix(key, savedPrefix) {
+			if key[0] == 'S' && !strings.HasPrefix(key, record.TrailPrefix) && !strings.HasPrefix(key, record.SavedPrefix) {
 				t.Errorf("the record %q does not expire", key)
 			}
 		}
@@ -234,15 +238,15 @@ func TestFailedLoopStaysUntilItsRemoval(t *testing.T) {
 	s := newStepScene(t)
 	s.do(loopOf(2, false))
 	failed := s.heads()[0].ID
-	s.end(failed, Permanent)
-	s.refused(&ChangeStep{ID: "l", Change: RemoveStep}, Conflict, "still runs")
+	s.end(failed, record.Permanent)
+	s.refused(&record.ChangeStep{ID: "l", Change: record.RemoveStep}, record.Conflict, "still runs")
 	for _, part := range s.heads() {
 		s.do(s.roundReport(part))
 	}
-	s.wait(2 * MaxKeep)
-	s.refused(&RemoveTask{ID: failed}, Conflict, "cannot continue without")
-	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
-	if s.state.Task(failed) != nil || len(s.state.tasks.byID)+len(s.state.Loops(nil)) > 0 {
+	s.wait(2 * record.MaxKeep)
+	s.refused(&record.RemoveTask{ID: failed}, record.Conflict, "cannot continue without")
+	s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
+	if s.state.Task(failed) != nil || len(s.state.tasks.ByID)+len(s.state.Loops(nil)) > 0 {
 		t.Error("something of the loop is left")
 	}
 }
@@ -252,10 +256,10 @@ func TestLoopContinuesFromABackup(t *testing.T) {
 	s.do(loopOf(2, false))
 	s.do(s.logReport(s.heads()[0].ID, "c1"))
 	s.reload()
-	if err := s.state.Refound(&Refounding{Cluster: "new", Now: s.now + Retention, FailRunning: true}); err != nil {
+	if err := s.state.Refound(&record.Refounding{Cluster: "new", Now: s.now + record.Retention, FailRunning: true}); err != nil {
 		t.Fatal(err)
 	}
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: []string{"level:9"}})
+	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: []string{"level:9"}})
 	s.do(loopOf(2, true))
 	s.runHeads()
 	s.wantLog("c1", "> x xc0 x")
@@ -263,47 +267,47 @@ func TestLoopContinuesFromABackup(t *testing.T) {
 
 func newStepBank(t *testing.T) *bank {
 	s := newBank(t)
-	s.want(OK, "", &RaiseLevel{recordedSteps})
-	s.want(OK, "", &WorkerLost{Worker: "n1", Incarnation: 1})
-	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 1, Slots: 9, Has: kinds.WithLevel(runsEverything, recordedSteps)})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.RecordedSteps})
+	s.want(record.OK, "", &record.WorkerLost{Worker: "n1", Incarnation: 1})
+	s.want(record.OK, "", &record.WorkerUp{Worker: "n1", Node: "n1", Incarnation: 1, Slots: 9, Has: kinds.WithLevel(runsEverything, since.RecordedSteps)})
 	return s
 }
 
 func TestResumedLoopHasTheNewProgram(t *testing.T) {
 	s := newStepBank(t)
-	open := func(program string, resume bool) *OpenStep {
-		return &OpenStep{ID: "l", Group: []string{"log"}, Rounds: 2, Resume: resume, Task: methodCall("", "", "A.Tick", program)}
+	open := func(program string, resume bool) *record.OpenStep {
+		return &record.OpenStep{ID: "l", Group: []string{"log"}, Rounds: 2, Resume: resume, Task: methodCall("", "", "A.Tick", program)}
 	}
-	s.want(Denied, s.web, open("v0", false))
-	s.want(OK, s.ci, open("v0", false))
-	s.want(Denied, s.web, &ChangeStep{ID: "l", Change: StopStep})
+	s.want(record.Denied, s.web, open("v0", false))
+	s.want(record.OK, s.ci, open("v0", false))
+	s.want(record.Denied, s.web, &record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.send(s.state.Head("log").ID, methodCall("first", "log", "A.Pay", ""), methodCall("next", "log", "A.Pay", ""))
-	s.report("first", Complete{Status: Permanent})
-	s.want(Conflict, s.ci, open("v2", false))
-	s.want(OK, s.ci, open("v2", true))
+	s.report("first", record.Complete{Status: record.Permanent})
+	s.want(record.Conflict, s.ci, open("v2", false))
+	s.want(record.OK, s.ci, open("v2", true))
 	s.wantProgram("first", "v2")
 	s.wantProgram("next", "v2")
 	s.send("first")
 
-	s.want(OK, "", &RemoveToken{s.ci})
+	s.want(record.OK, "", &record.RemoveToken{ID: s.ci})
 	s.send("next")
-	if x := s.state.StepInfo("l", nil); x.State != Failed || x.Done != 1 {
+	if x := s.state.StepInfo("l", nil); x.State != record.Failed || x.Done != 1 {
 		t.Errorf("the loop of a revoked token is %+v", x)
 	}
 }
 
 func TestRoundIncludesReplies(t *testing.T) {
 	s := newStepBank(t)
-	s.want(OK, s.web, &OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: 1, Task: methodCall("", "", "A.Tick", "")})
-	c := Complete{Status: Success}
-	c.ask("l/1", "acct-1", "acct-2")
+	s.want(record.OK, s.web, &record.OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: 1, Task: methodCall("", "", "A.Tick", "")})
+	c := record.Complete{Status: record.Success}
+	ask(&c, "l/1", "acct-1", "acct-2")
 	s.report(s.state.Head("acct-1").ID, c)
-	s.report("l/1", Complete{Status: Permanent, Cause: declined})
-	for _, want := range []TaskState{Running, Succeeded} {
+	s.report("l/1", record.Complete{Status: record.Permanent, Cause: declined})
+	for _, want := range []record.TaskState{record.Running, record.Succeeded} {
 		if got := s.state.StepInfo("l", nil).State; got != want {
 			t.Fatalf("the loop is %v, want %v", got, want)
 		}
-		if want == Running {
+		if want == record.Running {
 			s.send("l/1r")
 		}
 	}
@@ -313,10 +317,10 @@ func TestRoundIncludesReplies(t *testing.T) {
 func TestWatchedMessageIsUnheard(t *testing.T) {
 	for _, watched := range []bool{false, true} {
 		s := newStepScene(t)
-		s.do(&OpenStep{ID: "a", Group: trio, Watched: watched})
+		s.do(&record.OpenStep{ID: "a", Group: trio, Watched: watched})
 		s.part("a", 0)
 		s.do(s.logReport("a-0", "c0"))
-		s.end("a-0/0", Permanent)
+		s.end("a-0/0", record.Permanent)
 		if got := s.state.Task("a-0/0").Hearing(); got != source.Unheard {
 			t.Errorf("with watched = %v the failure is %v", watched, got)
 		}
@@ -325,11 +329,11 @@ func TestWatchedMessageIsUnheard(t *testing.T) {
 
 func TestWithheldMessagesLeaveSpaceForTheirPart(t *testing.T) {
 	s := newStepScene(t)
-	s.do(&OpenStep{ID: "a", Group: trio})
+	s.do(&record.OpenStep{ID: "a", Group: trio})
 	s.part("a", 0)
 	s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, 100)...))
-	s.do(&SetMemory{Bytes: s.state.memoryUsed() / 3, Node: "n"})
-	s.refused(&Submit{ID: "other", Namespace: "c1", Kind: Run}, Limit, "")
+	s.do(&record.SetMemory{Bytes: s.state.memoryUsed() / 3, Node: "n"})
+	s.refused(&record.Submit{ID: "other", Namespace: "c1", Kind: record.Run}, record.Limit, "")
 	s.part("a", 1)
 	if s.state.Namespace("c1").Queue() > 10 {
 		t.Error("one entry has admitted more than a portion")
@@ -346,27 +350,27 @@ func TestTrailHoldsAndReleasesChunks(t *testing.T) {
 	write := func(id, text string, receivers ...string) {
 		s.do(uploadOf(text))
 		c := s.logReport(id, receivers...)
-		c.Delta.Put = []Item{{Key: "v/large", Manifest: &programOf(text).Program[0].Content}}
+		c.Delta.Put = []record.Item{{Key: "v/large", Manifest: &programOf(text).Program[0].Content}}
 		s.do(c)
 	}
 	for _, id := range []string{"a", "b", "c"} {
-		s.do(&OpenStep{ID: id, Group: trio[:1]})
+		s.do(&record.OpenStep{ID: id, Group: trio[:1]})
 		s.part(id, 0)
-		write(id+"-0", id, slices.Repeat(trio[:1], HistoryVersions+1)...)
-		for i := range HistoryVersions + 1 {
+		write(id+"-0", id, slices.Repeat(trio[:1], record.HistoryVersions+1)...)
+		for i := range record.HistoryVersions + 1 {
 			write(fmt.Sprint(id, "-0/", i), fmt.Sprint(id, i))
 		}
 	}
-	s.wait(2 * UploadLease)
-	s.do(&ChangeStep{ID: "c", Change: UndoStep})
-	s.do(&Submit{ID: "undo", Namespace: "c0", Kind: Restore, Body: UndoBody("c")})
-	it, _, _ := s.state.namespaces.item("c0", "v/large")
-	if err := s.state.blobs.chunks.checkComplete(it.Manifest); err != nil || it.Manifest.Chunks[0] != uploadOf("b10").Hash {
+	s.wait(2 * record.UploadLease)
+	s.do(&record.ChangeStep{ID: "c", Change: record.UndoStep})
+	s.do(&record.Submit{ID: "undo", Namespace: "c0", Kind: record.Restore, Body: record.UndoBody("c")})
+	it, _, _ := s.state.namespaces.Item("c0", "v/large")
+	if err := s.state.blobs.Chunks.CheckComplete(it.Manifest); err != nil || it.Manifest.Chunks[0] != uploadOf("b10").Hash {
 		t.Errorf("the undo gives %+v and %v", it.Manifest, err)
 	}
-	s.do(&Submit{ID: "drop", Namespace: "c0", Kind: Drop})
+	s.do(&record.Submit{ID: "drop", Namespace: "c0", Kind: record.Drop})
 	for key := range s.state.settled() {
-		if strings.HasPrefix(key, "p/") || strings.HasPrefix(key, savedPrefix) {
+		if strings.HasPrefix(key, "p/") || strings.HasPrefix(key, record.SavedPrefix) {
 			t.Errorf("the record %q outlasts its namespace", key)
 		}
 	}

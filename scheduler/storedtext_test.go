@@ -17,7 +17,7 @@ const storedTextFile = "testdata/storedtext/texts.golden"
 // change of a text in the golden file needs a higher feature level, like any other change of a
 // rule. New texts may be added for new rules.
 func TestStoredText(t *testing.T) {
-	texts := parse(t, ".", isSource).storedTexts(t)
+	texts := parseAll(t).storedTexts(t)
 	if *update {
 		if err := os.WriteFile(storedTextFile, []byte(strings.Join(texts, "\n")+"\n"), 0o600); err != nil {
 			t.Fatal(err)
@@ -123,15 +123,19 @@ func declared(x types.Object) types.Object {
 	return x
 }
 
-// storesText reports whether a function gives a task a cause, adds an audit event or sets
-// the problem of a schedule. followTokens counts too, because it completes the commands that audit tokens.
+// storingFunctions give a task a cause or add an audit event. The names are in lower case, so that it
+// does not matter whether they are exported.
+var storingFunctions = []string{"addcause", "addfailure", "fail", "endattempt", "carryoutverdict", "audit"}
+
+// storesText reports whether a function calls one of storingFunctions or sets the problem of a
+// schedule. followTokens counts too, because it completes the commands that audit tokens.
 func storesText(fn *ast.FuncDecl) (stores bool) {
 	stores = fn.Name.Name == "followTokens"
 	ast.Inspect(fn, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
 			call, ok := n.Fun.(*ast.SelectorExpr)
-			stores = stores || (ok && slices.Contains([]string{"addCause", "addFailure", "fail", "endAttempt", "carryOutVerdict", "audit"}, call.Sel.Name))
+			stores = stores || (ok && slices.Contains(storingFunctions, strings.ToLower(call.Sel.Name)))
 		case *ast.AssignStmt:
 			for _, x := range n.Lhs {
 				field, ok := x.(*ast.SelectorExpr)

@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -39,8 +38,7 @@ const methodsOfState = 696
 // TestStateGainsNoMethods keeps new rules on the parts and records, whose methods can change less.
 func TestStateGainsNoMethods(t *testing.T) {
 	count := 0
-	isCounted := func(name string) bool { return isSource(name) && filepath.Base(name) != "released_functions.go" }
-	for _, f := range parse(t, ".", isCounted).files {
+	for _, f := range parse(t, ".", isSource).files {
 		for _, d := range f.Decls {
 			fn, isFunction := d.(*ast.FuncDecl)
 			if isFunction && actsAsMethodOfState(fn) {
@@ -94,23 +92,26 @@ func mentionsState(part ast.Node) bool {
 	return false
 }
 
-// TestAllRulesAreListed checks that level.go declares each constant that is compared with a feature level, or is
+// TestAllRulesAreListed checks that package since declares each constant that is compared with a feature level, or is
 // described as one. The second check finds the rules that only other packages apply.
 func TestAllRulesAreListed(t *testing.T) {
-	others := parse(t, ".", func(name string) bool { return isSource(name) && name != "level.go" })
-	unlisted := constantNames(others.files)
+	others := slices.DeleteFunc(parseAll(t).files, func(f *ast.File) bool { return f.Name.Name == "since" })
+	unlisted := constantNames(others)
+	for _, bound := range []string{"FirstLevel", "FloorLevel", "NewestLevel"} {
+		delete(unlisted, bound)
+	}
 	describesRule := regexp.MustCompile(`^// \w+ is the (feature )?level from which`)
-	for _, f := range parse(t, ".", isSource).files {
+	for _, f := range others {
 		for node := range ast.Preorder(f) {
 			for _, x := range comparedWithLevel(node) {
 				_, isNumber := x.(*ast.BasicLit)
-				if name := types.ExprString(x); isNumber || unlisted[name] {
-					t.Errorf("%s: the level %s needs a constant in level.go", fileSet.Position(x.Pos()), name)
+				if name := strings.TrimPrefix(types.ExprString(x), "record."); isNumber || unlisted[name] {
+					t.Errorf("%s: the level %s needs a constant in package since", fileSet.Position(x.Pos()), name)
 				}
 			}
 			c, isComment := node.(*ast.Comment)
-			if isComment && describesRule.MatchString(c.Text) && fileSet.File(c.Pos()).Name() != "level.go" {
-				t.Errorf("%s: this rule belongs in level.go", fileSet.Position(c.Pos()))
+			if isComment && describesRule.MatchString(c.Text) {
+				t.Errorf("%s: this rule belongs in package since", fileSet.Position(c.Pos()))
 			}
 		}
 	}

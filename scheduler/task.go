@@ -2,102 +2,376 @@ package scheduler
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
+	"slices"
 
 	"farm/internal/base/wire"
-	"farm/internal/chunk"
-	"farm/scheduler/internal/heap"
+	"farm/internal/work/source"
+	"farm/internal/work/warning/caution"
+	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-// Kind is the kind of work that a task does.
-type Kind uint8
+// ---- records ----
 
-// The kinds of task. A worker executes Run; Step itself executes the others.
-const (
-	Run         Kind = iota + 1 // a cell or a call of a handler, as described in Body
-	Patch                       // changes items; Body is an encoded Change
-	Drop                        // removes the namespace; with a Body it also cancels the timers
-	Restore                     // restores an earlier version, see RestoreBody
-	Fork                        // copies another namespace, see ForkBody
-	PatchChunks                 // a Patch with items in chunks; the waiting task refers to the chunks
-	Commit                      // changes several namespaces, see Access.CommitTask
-)
+// queueRecords implements placement.Store.
+type queueRecords struct{ rec record.Records }
 
-// TaskRecord is one piece of requested work. The fields up to Options are fixed when it is submitted.
-// Clients and workers define the content of Body and Outcome.
-type TaskRecord struct {
-	ID        string
-	Namespace string // empty for a private namespace
-	Job       string // job to which it belongs, or empty
-	FoldOf    string // in a fold task: the task whose results it folds
-	Kind      Kind
-	handling  Handling     // see job_failure.go; it fills a gap here
-	Body      []byte       // empty if a task of the kind Run has a large one: use ReadBody
-	Timeout   int64        // nanoseconds for one attempt; 0: the worker's default
-	Retries   uint32       // number of attempts that may follow failed ones
-	Priority  int32        // among tasks that can start, the highest priority starts first
-	NotBefore int64        // unix nanoseconds before which it does not start
-	Parent    string       // task that submitted it, or empty
-	By        string       // token whose rights it has, or empty
-	Depth     uint32       // number of parents above it, see task_chain.go
-	Order     uint64       // position in the order of submission
-	Submitted int64        // unix nanoseconds of log time
-	Options   *TaskOptions // nil: no options
+func keyKey(queue, key string) string { return "K/" + queue + "/" + key }
 
-	State       TaskState
-	Attempt     uint32   // number of the current or last attempt; 0 before the first one
-	Failures    uint32   // attempts that failed
-	Losses      uint32   // attempts that ended with the loss of their worker
-	Worker      string   // worker of the current or last attempt
-	Incarnation uint64   // incarnation of that worker
-	Epoch       uint64   // epoch of the namespace in that attempt
-	Started     int64    // unix nanoseconds at which that attempt was assigned
-	Finished    int64    // unix nanoseconds
-	Cancelling  bool     // must stop: it was cancelled while it ran
-	sentNothing bool     // see SentNothing
-	causeBytes  uint16   // the part of counted that is for Causes
-	counted     uint32   // its bytes in the account of memory; these three fields fill a gap here
-	Causes      []string // of a live task perhaps only the newest: use ReadCauses for all
-	Outcome     []byte
-	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see blob_largeresult.go
-	Earlier     []EarlierAttempt // earlier attempts that are not on disk: use ReadEarlier
-	Usage       AttemptUsage     // of the last attempt, after its report
+func (r queueRecords) DeleteQueue(name string) { r.rec.Delete("Q/" + name) }
 
-	separate   *separateBody      // replaces Body if it is not nil
-	history    *taskHistory       // nil unless earlier attempts are on disk
-	memoryWait *memoryWait        // see memory_wait.go
-	countedFor *backlogOwner      // see backlogList.count
-	seq        uint64             // number of its assignment; orders the tasks of a worker
-	ready      int64              // log time at which it began to wait, or 0; only for WaitingSince
-	inputsDone uint64             // inputs that have a result according to the last report
-	placing    placement.Task     // has not joined if the task needs no worker
-	places     []*NamespaceRecord // namespaces in whose lines a transaction stands
+func (r queueRecords) DeleteKey(queue, name string) { r.rec.Delete(keyKey(queue, name)) }
 
-	// The small fields are together, so that a task takes less memory.
-	workerIndex   int32         // index in the tasks of its worker
-	liveIndex     int32         // index in State.live
-	timerPlace    int32         // position in State.otherTimers, from 1
-	deadlineIndex heap.Position // position in the heap of deadlines
-	delayIndex    heap.Position // position in the heap of delayed tasks
-	countedAs     backlogPart   // see backlogList.count
-	facts         taskFacts     // see task_source.go
-	changed       bool          // it is in memoryAccount.changed
-	dirty         bool          // the record is not up to date
-	stored        bool          // the task has a record q/<task>
-	awaiting      bool          // waits for other tasks, so it is in no queue
-	stranded      bool          // the transaction has left its lines for lack of a worker, see transaction_stranded.go
+func (r queueRecords) PutQueue(q placement.QueueRecord) {
+	b := wire.AppendString(append(record.AppendOwner(nil, q.By), record.RecordVersion), q.Name)
+	b = wire.AppendBool(b, q.Paused)
+	b = appendLimits(appendLimits(b, q.Limits), q.KeyLimits)
+	r.rec.Put("Q/"+q.Name, wire.AppendInt(b, q.Next))
 }
 
-// Limits of a task. Step refuses more.
-const (
-	MaxIDBytes    = 128       // of the names of tasks, namespaces, jobs and workers
-	MaxBodyBytes  = 1 << 20   // of TaskRecord.Body
-	MaxCauses     = 8         // stored causes, the newest ones
-	MaxCauseBytes = 256       // of one cause
-	MaxOutcome    = 512 << 10 // bytes of TaskRecord.Outcome, including the captured output
-	MaxRetries    = 1000
-	MaxLosses     = 5 // lost workers that a task can have without failing, unless it has FailAfterLosses
-)
+func (r queueRecords) PutKey(k placement.KeyRecord) {
+	version := byte(record.RecordVersion)
+	if k.Served > 0 {
+		version = active.ServedVersion
+	}
+	b := wire.AppendString(append([]byte(nil), version), k.Queue)
+	b = wire.AppendInt(wire.AppendString(b, k.Name), k.Next)
+	if k.Served > 0 {
+		b = wire.AppendUint(b, k.Served)
+	}
+	r.rec.Put(keyKey(k.Queue, k.Name), b)
+}
+
+func settingsOf(l placement.Limits) record.LimiterSettings {
+	return record.LimiterSettings{Concurrency: l.Concurrency, Rate: record.Rate(l.Rate)}
+}
+
+func appendLimits(b []byte, l placement.Limits) []byte {
+	return (*record.Rate)(&l.Rate).Append(wire.AppendUint(b, uint64(l.Concurrency)))
+}
+
+// maxUniques returns the greatest number of held unique keys. From the level QueueLimits on, the
+// tasks of one full queue cannot hold them all.
+func maxUniques(level uint64) int {
+	if level < since.QueueLimits {
+		return record.MaxUniques
+	}
+	return record.MaxLiveTotal
+}
+
+// createTask creates the task of a submission that is allowed. parent is the task that submitted
+// it, or nil for a client's submission.
+func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *record.Task {
+	t := &record.Task{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: c.Body, Timeout: c.Timeout,
+		Retries: c.Retries, Priority: c.Priority, By: by, Attempt: c.Attempts}
+	if !c.Options.None() {
+		t.Options = c.Options.Clone()
+		t.Options.Tie = c.Tie
+	}
+	if c.Delay > 0 {
+		t.NotBefore = s.Clock + c.Delay
+	}
+	if parent != nil {
+		t.Parent, t.Depth = parent.ID, c.DepthOf(parent, s.moment())
+	}
+	setTimes(t, s.tasks, s.moment())
+	t.RecordSource(c, parent, s.moment())
+	if parent != nil {
+		s.access.InheritOutsiders(t, parent, s.Level)
+		t.RecordSentFrom(parent, s.Level)
+		s.namespaces.MarkOwnMessage(t, parent, s.Level)
+		t.SetOrigin(c, parent, s.moment())
+	}
+	t.MarkNamesake(parent, s.Level)
+	t.MarkLateStart(s.Clock)
+	s.access.MarkCaller(t)
+	s.linkToStep(t, c, parent)
+	if c.Naming != (record.Naming{}) && parent == nil {
+		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Naming: c.Naming})
+	}
+	if s.steps.Of(t).ContinuesFailure(t) {
+		t.Attempt = max(t.Attempt, 1)
+	}
+	if parent != nil {
+		s.latecomers.RecordRoute(t, parent)
+		t.RecordSender(parent, s.Level)
+		s.ledgers.FollowSubtask(t, parent)
+	}
+	if c.Kind == record.PatchChunks {
+		s.blobs.Chunks.PinBody(t.Body)
+	}
+	if c.Job != "" {
+		j := s.jobs.Open[c.Job]
+		j.Total++
+		j.Receive(c, s.Level)
+		j.Inputs += c.Inputs
+		if parent != nil {
+			j.Spawned++
+		}
+		if j.CutsOff(t) {
+			s.beginSweep(j, s.Order+1)
+		}
+		s.jobs.Touch(j)
+	}
+	if t.Options.UniqueOrNil() != nil {
+		s.uniqueKeys.Hold(t, s.Clock, s.Level)
+	}
+	s.addTask(t)
+	return t
+}
+
+// addTask makes a new task live, with a copy of its body.
+func (s *State) addTask(t *record.Task) {
+	s.setBody(t, t.Body)
+	t.Submitted = s.Clock
+	s.blobs.Hold(t.Options.AttachedOrNil())
+	s.makeLive(t)
+}
+
+// makeLive makes a new or finished task live.
+func (s *State) makeLive(t *record.Task) {
+	s.Order++
+	t.Order = s.Order
+	t.State = record.Queued
+	s.tasks.ByID[t.ID] = t
+	s.live.Add(t)
+	s.dependencies.Add(t, 1)
+	s.otherTimers.Add(t)
+	s.beginCall(t)
+	s.steps.EnterStep(t, s.Clock)
+	s.joinPlacement(t)
+	s.touch(t)
+	if t.Home() != "" {
+		s.namespaces.Open(t.Namespace, s.Clock)
+	}
+	s.deadlines.Add(t)
+	switch {
+	case s.isOverdue(t):
+		s.failAtDeadline(t)
+	case s.awaitsEarlier(t):
+	case !s.mustWait(t):
+		s.enqueueWhenDue(t)
+	}
+}
+
+// enqueueWhenDue queues a task at once, or when its time comes and its step admits it.
+func (s *State) enqueueWhenDue(t *record.Task) {
+	if s.withholds(t) {
+		return
+	}
+	if t.NotBefore > s.due() {
+		s.delay(t)
+		return
+	}
+	s.arrive(t)
+}
+
+func (s *State) delay(t *record.Task) {
+	s.delayed.Add(t)
+	if t.Home() != "" {
+		s.namespaces.Get(t.Namespace).Delayed++
+	}
+}
+
+// enqueue adds a task to its queue, or to the lines of its namespaces.
+func (s *State) enqueue(t *record.Task) {
+	t.Ready = s.Clock
+	switch {
+	case s.steps.KeepsOut(t, s.Level):
+		s.waitAsLatecomer(t, t.Order)
+	case t.IsTransaction():
+		s.takePlaces(t)
+	case t.Namespace == "":
+		s.addCandidate(t)
+	default:
+		n := s.namespaces.Open(t.Namespace, s.Clock)
+		s.joinLine(n, t)
+		s.enqueueNamespace(n)
+	}
+}
+
+// enqueueAgain queues a task that already has a position in its namespace.
+func (s *State) enqueueAgain(t *record.Task) {
+	if t.Home() == "" {
+		s.enqueue(t)
+		return
+	}
+	s.enqueueNamespace(s.namespaces.Get(t.Namespace))
+}
+
+// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace or series.
+func (s *State) assign(t *record.Task, w *record.Worker, shared bool) {
+	s.Seq++
+	t.Seq = s.Seq
+	t.State = record.Running
+	if s.Level >= since.OwnBacklogs && t.StartsLate() { // a backoff will overwrite NotBefore
+		t.EnsureOptions().StartsLate = true
+	}
+	t.Attempt = t.NextAttempt()
+	t.RecordRanVersion(s.Level)
+	t.Worker, t.Incarnation = w.ID, w.Incarnation
+	t.SetStarted(s.Clock)
+	t.DropResumable()
+	t.Usage = record.AttemptUsage{}
+	s.memory.Waits.Remove(t)
+	s.endPostponement(t)
+	if t.Home() != "" {
+		t.Epoch = s.namespaces.Get(t.Namespace).Epoch
+	}
+	s.jobs.StartInJob(t, s.Level)
+	s.health.Release(t)
+	s.health.RecordProbe(t, w, s.Clock)
+	s.placement.Book(s.workers.Attach(t, w, shared, s.Level))
+	s.uniqueKeys.Release(t, true)
+	s.touch(t)
+	s.emit(record.Effect{Kind: record.Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
+	if len(t.Places) > 0 && !shared {
+		s.scheduleSeries(t.Places[0])
+	}
+}
+
+// unassign takes a running task from its worker. The task keeps its position in its namespace,
+// unless it is a transaction.
+func (s *State) unassign(t *record.Task) {
+	s.endRace(t)
+	s.retention.Observer.Unassigned(t)
+	served := uint64(0)
+	if s.Level >= since.FairKeys && t.Placing.HasKey() || s.placement.TakesTurns(&t.Placing) {
+		s.Order++
+		served = s.Order
+	}
+	series := t.Series()
+	shared := len(series) > 1
+	if n := s.namespaces.Get(t.Home()); n != nil {
+		n.Running--
+		shared = n.Running > 0
+	}
+	s.placement.Release(s.workers.Detach(t, shared, s.Level), served)
+	if len(series) > 1 && series[0] == t {
+		s.restartAge(series[1])
+	}
+	if t.InAdvance() {
+		t.Options.Sharing.InAdvance = false
+	}
+	s.leavePlaces(t)
+}
+
+// requeue changes a running task to queued. It keeps its position in its namespace. The caller
+// must queue it for assignment.
+func (s *State) requeue(t *record.Task) {
+	s.revokeFollowers(t)
+	s.unassign(t)
+	t.State = record.Queued
+	s.touch(t)
+	if n := s.namespaces.Get(t.Home()); n != nil {
+		s.sortRequeued(n)
+	}
+}
+
+// finish makes a task final. In the same entry it stores the finished record, updates the job,
+// and creates a fold task if necessary.
+func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
+	if t.State == record.Running {
+		s.unassign(t)
+	}
+	t.DropResumable()
+	s.blocked.DropCondition(t)
+	s.dequeue(t)
+	s.deadlines.Remove(t)
+	s.placement.Leave(&t.Placing)
+	s.otherTimers.Remove(t)
+	s.messages.EndCall(t)
+	t.DropSetbacks()
+	t.DropPlace()
+	s.memory.Waits.Remove(t)
+	s.uniqueKeys.Release(t, false)
+	if t.Kind == record.PatchChunks {
+		s.blobs.Chunks.UnpinBody(t.Body)
+	}
+	s.blobs.Chunks.Pin(t.LargeResult)
+	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
+	if j := s.Pipelines.StageOf(t); j != nil {
+		s.dependencies.Await(t, "")
+		if st == record.Failed {
+			t.CountSkipped(j)
+		}
+	}
+	t.RecallCauses() // the clients that wait for the task read it without the lock
+	s.markReplied(t)
+	s.retention.Ties().MarkEnded(t)
+	s.steps.FollowEnd(t, s.Clock)
+	s.leaveStep(t)
+	s.memory.Count(t)
+	switch st {
+	case record.Succeeded:
+		s.Succeeded++
+		s.ledgers.FollowSuccess(t)
+	case record.Failed:
+		isOutdated := s.Level >= since.OutdatedUncounted && t.Outdated()
+		if !isOutdated && !t.OnlySkipped() {
+			s.Failed++
+		}
+	default:
+		if s.Level < since.UncountedDrops || !t.IsVoid() {
+			s.Cancelled++
+		}
+	}
+	delete(s.tasks.ByID, t.ID)
+	s.live.Remove(t)
+	s.dependencies.Add(t, -1)
+	if t.Stored {
+		s.rec.Delete("q/" + t.ID)
+	}
+	s.storeFinished(t)
+	s.emit(record.Effect{Kind: record.TaskEnded, Task: t})
+	s.dependencies.End(t)
+	if t.Job != "" {
+		s.countJob(s.jobs.Open[t.Job], t)
+	} else if t.Namespace != "" {
+		s.recordEndOfBegin(t)
+	}
+}
+
+// dequeue removes a task from all queues.
+func (s *State) dequeue(t *record.Task) {
+	if t.Blocked() {
+		s.blocked.Remove(t)
+		s.delayed.DropWaitLimit(t)
+		return
+	}
+	held := t.Awaiting
+	if held {
+		s.stopWaiting(t)
+	}
+	if t.Home() == "" {
+		s.delayed.Remove(t)
+		s.placement.Dequeue(&t.Placing)
+		s.leavePlaces(t)
+		return
+	}
+	n := s.namespaces.Get(t.Home())
+	if t.IsDelayed() {
+		s.delayed.Remove(t)
+		if !t.InBackoff(s.due()) {
+			n.Delayed--
+		}
+	}
+	if held {
+		s.removeIfUnused(n)
+		return
+	}
+	n.Dequeue(s.placement)
+	if n.Running > 0 && n.Tasks[0] == t {
+		s.restartAge(n.Tasks[1]) // it was assigned in advance
+	}
+	n.Remove(t)
+	s.enqueueNamespace(n)
+	s.removeIfUnused(n)
+}
 
 // taskEncoder encodes tasks. Several records share one allocation, to save time.
 type taskEncoder struct{ buffer []byte }
@@ -108,16 +382,16 @@ const (
 )
 
 // record encodes a task. The result has no spare capacity.
-func (e *taskEncoder) record(t *TaskRecord) []byte {
+func (e *taskEncoder) record(t *record.Task) []byte {
 	need := len(t.Body) + len(t.Outcome) + usualRecordBytes
 	switch {
 	case need > taskBufferBytes/8:
-		return t.append(make([]byte, 0, need))
+		return t.Append(make([]byte, 0, need))
 	case cap(e.buffer)-len(e.buffer) < need:
 		e.buffer = make([]byte, 0, taskBufferBytes)
 	}
 	at, capacity := len(e.buffer), cap(e.buffer)
-	b := t.append(e.buffer)
+	b := t.Append(e.buffer)
 	if cap(b) != capacity { // the record did not fit, and append allocated a new array
 		return bytes.Clone(b[at:])
 	}
@@ -125,148 +399,143 @@ func (e *taskEncoder) record(t *TaskRecord) []byte {
 	return b[at:len(b):len(b)]
 }
 
-// Formats of a task's record beyond recordVersion. optionsVersion has options; the record of a
-// worker with labels or handlers has this format too. childVersion adds the parent of a task
-// that another task submitted. earlierVersion adds the outcomes of earlier attempts. The
-// options can be empty in the later formats, and so can the parent.
-const (
-	optionsVersion = 2
-	childVersion   = 3
-	earlierVersion = 4
-	// largeVersion adds the manifest of a large result. The earlier outcomes can be empty.
-	largeVersion = 5
-)
-
-func (t *TaskRecord) append(b []byte) []byte {
-	b = t.handling.append(t.facts.append(t.history.append(t.separate.append(b))))
-	b = appendOwner(t.memoryWait.append(b), t.By)
-	used := t.hasUsage()
-	if used {
-		b = t.Usage.append(append(b, usedVersion))
+// renew moves a queued task to the end of the order. Unfinished chores know their tasks by the order, so they reach this one now.
+func (s *State) renew(t *record.Task) {
+	s.redate(t)
+	if n := s.pending.CancellationOf(t); n != nil {
+		s.live.ApplyCause(t, n, s.Level)
+		t.Cancelling = true
+		s.cancelled = append(s.cancelled, t)
 	}
-	large := t.LargeResult != nil
-	earlier := len(t.Earlier) > 0 || large
-	child, with := t.Parent != "" || t.Depth > 0 || earlier, !t.Options.None()
-	switch {
-	case large:
-		b = append(b, largeVersion)
-	case earlier:
-		b = append(b, earlierVersion)
-	case child:
-		b = append(b, childVersion)
-	case with:
-		b = append(b, optionsVersion)
-	default:
-		b = append(b, recordVersion)
-	}
-	b = wire.AppendString(b, t.ID)
-	b = wire.AppendString(b, t.Namespace)
-	b = wire.AppendString(b, t.Job)
-	b = wire.AppendString(b, t.FoldOf)
-	b = append(b, byte(t.Kind), byte(t.State))
-	b = wire.AppendBytes(b, t.Body)
-	b = wire.AppendInt(b, t.Timeout)
-	b = wire.AppendUint(b, uint64(t.Retries))
-	b = wire.AppendInt(b, int64(t.Priority))
-	b = wire.AppendInt(b, t.NotBefore)
-	b = wire.AppendUint(b, t.Order)
-	b = wire.AppendInt(b, t.Submitted)
-	b = wire.AppendUint(b, uint64(t.Attempt))
-	b = wire.AppendUint(b, uint64(t.Failures))
-	b = wire.AppendUint(b, uint64(t.Losses))
-	b = wire.AppendString(b, t.Worker)
-	b = wire.AppendUint(b, t.Incarnation)
-	b = wire.AppendUint(b, t.Epoch)
-	b = wire.AppendUint(b, t.seq)
-	b = wire.AppendInt(b, t.Started)
-	b = wire.AppendInt(b, t.Finished)
-	b = wire.AppendBool(b, t.Cancelling)
-	b = wire.AppendUint(b, uint64(len(t.Causes)))
-	for _, c := range t.Causes {
-		b = wire.AppendString(b, c)
-	}
-	b = wire.AppendBytes(b, t.Outcome)
-	switch {
-	case with:
-		b = t.Options.append(b)
-	case child:
-		b = (&TaskOptions{}).append(b)
-	}
-	if child {
-		b = wire.AppendUint(wire.AppendString(b, t.Parent), uint64(t.Depth))
-	}
-	if earlier {
-		b = appendEarlier(b, t.Earlier, used)
-	}
-	if large {
-		b = t.LargeResult.AppendTo(b)
-	}
-	return b
+	s.live.Remove(t)
+	s.Order++
+	t.Order = s.Order
+	s.live.Add(t)
 }
 
-func decodeTask(b []byte) (*TaskRecord, error) {
-	r := wire.NewReader(b)
-	separate := readSeparateBody(r)
-	history := readTaskHistory(r)
-	facts, err := readTaskFacts(r)
-	if err != nil {
-		return nil, err
-	}
-	handling, err := readHandling(r)
-	if err != nil {
-		return nil, err
-	}
-	wait := readMemoryWait(r)
-	by, usage, used, v := readRecordHead(r)
-	if v < recordVersion || v > largeVersion {
-		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
-	}
-	t := &TaskRecord{By: by, Usage: usage, separate: separate, history: history, facts: facts, handling: handling, memoryWait: wait}
-	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
-	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
-	t.Body = r.Bytes()
-	t.Timeout = r.Int()
-	t.Retries = uint32(r.Uint())
-	t.Priority = int32(r.Int())
-	t.NotBefore = r.Int()
-	t.Order = r.Uint()
-	t.Submitted = r.Int()
-	t.Attempt, t.Failures, t.Losses = uint32(r.Uint()), uint32(r.Uint()), uint32(r.Uint())
-	t.Worker = r.String()
-	t.Incarnation, t.Epoch, t.seq = r.Uint(), r.Uint(), r.Uint()
-	t.Started, t.Finished = r.Int(), r.Int()
-	t.Cancelling = r.Bool()
-	for range r.Count() {
-		t.Causes = append(t.Causes, r.String())
-	}
-	t.Outcome = r.Bytes()
-	if v != recordVersion {
-		o, err := readOptions(r)
-		if err != nil {
-			return nil, err
+// LiveFrom calls fn in ascending order for live tasks whose Order is greater than behind. It
+// stops after look tasks, or if fn returns false. last is the Order of the last task, and more
+// reports whether others follow.
+func (s *State) LiveFrom(behind uint64, look int, fn func(*record.Task) bool) (last uint64, more bool) {
+	at, _ := slices.BinarySearchFunc(s.live.Entries, behind+1, func(e active.LiveEntry, order uint64) int { return cmp.Compare(e.Order, order) })
+	last = behind
+	on := true
+	for _, e := range s.live.Entries[at:] {
+		switch {
+		case e.Task == nil:
+			continue
+		case look == 0 || !on:
+			return last, true
 		}
-		if !o.None() {
-			t.Options = o
-		}
+		look--
+		last, on = e.Order, fn(e.Task)
 	}
-	if v >= childVersion {
-		t.Parent, t.Depth = r.String(), uint32(r.Uint())
-	}
-	if v >= earlierVersion {
-		t.Earlier = readEarlier(r, used)
-	}
-	if v == largeVersion {
-		m := chunk.ReadManifest(r)
-		t.LargeResult = &m
-	}
-	return t, r.Done()
+	return last, false
 }
 
-// leaveRecord copies the bytes of a decoded task that becomes live. They would keep its whole record in memory, and often the
-// records beside it.
-func (t *TaskRecord) leaveRecord() {
-	t.Body = bytes.Clone(t.Body)
-	for i := range t.Earlier {
-		t.Earlier[i].Outcome = bytes.Clone(t.Earlier[i].Outcome)
+// setBody stores a copy of the body of a task. A task that is new must become live next.
+func (s *State) setBody(t *record.Task, body []byte) {
+	x := record.SeparateBody{Number: s.Order + 1, Size: uint64(len(body)), Rec: s.rec}
+	isNew := t.Order == 0
+	switch {
+	case t.Separate != nil:
+		x.Number = t.Separate.Number
+	case !isNew || len(body) < record.SeparateBodyBytes || t.Kind != record.Run || s.Level < since.SeparateBodies:
+		t.Body = bytes.Clone(body)
+		return
 	}
+	t.Body, t.Separate = nil, new(x)
+	s.rec.Put(x.Key(), append([]byte{record.RecordVersion}, body...))
+	t.KeepMethod()
+}
+
+// bodySizes has the sizes of the bodies that tasks refer to, by the keys of their records.
+type bodySizes map[string]uint64
+
+func (l bodySizes) add(t *record.Task) {
+	if t.Separate != nil {
+		l[t.Separate.Key()] = t.Separate.Size
+	}
+}
+
+// check compares the record of a body with its task, and takes it off the list.
+func (l bodySizes) check(key string, b []byte) error {
+	size, known := l[key]
+	delete(l, key)
+	if !known || uint64(len(b)) != size+1 {
+		return errors.New("no task has this body")
+	}
+	return nil
+}
+
+// optionsAllowed checks the options of a submission, also against the state.
+func (s *State) optionsAllowed(c *record.Submit) record.Result {
+	o := c.Options
+	if r := record.FirstRefusal(o.Allowed(s.moment().Horizon()), s.access.KindAllowed(o, s.Level)); r.Code != record.OK || o == nil {
+		return r
+	}
+	if c.Kind != record.Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0 || o.Work != "" || o.Requires != nil) {
+		return record.Refuse(record.Invalid, "no worker carries this kind of task out: it has no queue, key or needs")
+	}
+	if c.Job != "" && o.Unique != nil {
+		return record.Refuse(record.Invalid, "a task of a job cannot have a unique key")
+	}
+	if r := record.FirstRefusal(o.LossLimitAllowed(s.Level), c.FingerprintAllowed(s.Level)); r.Code != record.OK {
+		return r
+	}
+	if r := o.Attached.PlainAllowed(s.Level); r.Code != record.OK {
+		return r
+	}
+	return record.FirstRefusal(s.queues.RequirementsAllowed(o, s.Level), s.queues.HasRoomFor(o, s.Level))
+}
+
+// factsInJob returns the facts of a fold, part or replacement of a job's task.
+func factsInJob(of *record.Task, level uint64) record.TaskFacts {
+	if level < since.RecordedSources {
+		return record.TaskFacts{}
+	}
+	return record.TaskFacts{Source: source.Job, Awaited: of.Facts.Awaited}
+}
+
+// farm knows the history of a task, but not whether its work is still wanted. So it advises no
+// retry, and shows the facts that speak against one. They depend on the time and on other records,
+// so they are derived for each read, and no rule of the state machine depends on them. record/task_source.go
+// keeps the events that they need.
+
+// Cautions returns the codes of package caution for a failed or cancelled task, and the reason why a
+// retry would be refused, or "". now is the log time, which can be later than the last entry.
+func (s *State) Cautions(t *record.Task, now int64) (codes []string, refusal string) {
+	now = max(now, s.Clock)
+	refusal = s.refusalOfRetry(t)
+	followed := record.SequelList{Rec: s.rec}.Of(t)
+	add := func(code string, applies bool) {
+		if applies {
+			codes = append(codes, code)
+		}
+	}
+	add(caution.Seen, t.MayBeSeen())
+	add(caution.Unique, t.Options.UniqueOrNil() != nil)
+	add(caution.Early, t.Attempt == 0 && t.NotBefore > now && t.StartOfRetry(s.moment()) == 0)
+	hasPassedDeadline := t.Deadline() > 0 && t.Deadline() <= now
+	add(caution.Late, followed&record.DeadlineRemoval != 0 || hasPassedDeadline)
+	add(caution.Once, t.LossLimit() == 1 || t.Failure().Kind == source.Interrupted)
+	add(caution.NoNamespace, followed&record.NamespaceRemoval != 0 || s.namespaces.RetryCreatesNamespace(t))
+	add(caution.Overtaken, followed&record.LaterMessage != 0)
+	add(caution.Refused, refusal != "")
+	return codes, refusal
+}
+
+// refusalOfRetry returns the reason why a retry in bulk would leave a task as it is, or "".
+func (s *State) refusalOfRetry(t *record.Task) string {
+	trial := *t // retryAllowed notes the states of the dependencies in the options
+	if t.Options != nil {
+		trial.Options = new(*t.Options)
+	}
+	return record.FirstRefusal(s.retryAllowed(&trial), s.selectionAllowsRetry(t)).Detail
+}
+
+// KeyHasSucceeded reports whether a task with the unique key of a failed or cancelled task has succeeded
+// since that failure. isKnown is false if the task has no key, or has ended at an earlier level.
+func (s *State) KeyHasSucceeded(t *record.Task) (hasSucceeded, isKnown bool) {
+	return record.SequelList{Rec: s.rec}.Of(t)&record.KeySuccess != 0, t.Sequels().Watched&record.KeySuccess != 0
 }

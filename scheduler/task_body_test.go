@@ -4,14 +4,18 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // largeBody returns a body that gets a record of its own, and that differs for each text.
-func largeBody(text string) []byte { return fmt.Appendf(nil, "%*s", separateBodyBytes, text) }
+func largeBody(text string) []byte { return fmt.Appendf(nil, "%*s", record.SeparateBodyBytes, text) }
 
 // body returns the given text or a large body for a new task.
 func (g *traffic) body(text string) []byte {
-	if g.s.Level >= separateBodies && g.s.Order%3 == 0 {
+	if g.s.Level >= since.SeparateBodies && g.s.Order%3 == 0 {
 		return largeBody(text)
 	}
 	return []byte(text)
@@ -20,14 +24,14 @@ func (g *traffic) body(text string) []byte {
 // checkBodies checks that tasks and the records of bodies belong together in pairs.
 func checkBodies(s *State) (err error) {
 	bodies := bodySizes{}
-	for _, t := range s.tasks.byID {
+	for _, t := range s.tasks.ByID {
 		bodies.add(t)
 	}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		bodies.add(mustTask(rec))
+		bodies.add(record.MustTask(rec))
 		return true
 	})
-	s.rec.Scan(bodyPrefix, "", func(key string, b []byte) bool {
+	s.rec.Scan(record.BodyPrefix, "", func(key string, b []byte) bool {
 		err = bodies.check(key, b)
 		return err == nil
 	})
@@ -39,10 +43,10 @@ func checkBodies(s *State) (err error) {
 
 func TestLargeBodiesStayOnDisk(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	step := func(commands ...Command) {
+	step := func(commands ...record.Command) {
 		t.Helper()
 		for _, c := range commands {
-			if r := s.Step(c); r.Code != OK {
+			if r := s.Step(c); r.Code != record.OK {
 				t.Fatalf("%T: %v", c, r)
 			}
 			s = mustLoad(s.settled())
@@ -57,22 +61,22 @@ func TestLargeBodiesStayOnDisk(t *testing.T) {
 			t.Fatalf("task %s has the body %q, with %d bytes in memory", id, bytes.TrimSpace(x.ReadBody()), len(x.Body))
 		}
 	}
-	step(&RaiseLevel{separateBodies - 1}, &Submit{ID: "old", Kind: Run, Body: largeBody("old")})
-	step(&RaiseLevel{separateBodies}, &Submit{ID: "new", Kind: Run, Body: largeBody("new")})
-	step(&Cancel{ID: "old"}, &Cancel{ID: "new"}, &Retry{ID: "new"}, &Cancel{ID: "new"})
-	want("old", largeBody("old"), separateBodyBytes) // older nodes must compute the same records
+	step(&record.RaiseLevel{Level: since.SeparateBodies - 1}, &record.Submit{ID: "old", Kind: record.Run, Body: largeBody("old")})
+	step(&record.RaiseLevel{Level: since.SeparateBodies}, &record.Submit{ID: "new", Kind: record.Run, Body: largeBody("new")})
+	step(&record.Cancel{ID: "old"}, &record.Cancel{ID: "new"}, &record.Retry{ID: "new"}, &record.Cancel{ID: "new"})
+	want("old", largeBody("old"), record.SeparateBodyBytes) // older nodes must compute the same records
 	want("new", largeBody("new"), 0)
 
-	step(&OpenJob{ID: "j"}, &Submit{ID: "j.0", Job: "j", Kind: Run, Inputs: 2, Body: largeBody("both")}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	step(&record.OpenJob{ID: "j"}, &record.Submit{ID: "j.0", Job: "j", Kind: record.Run, Inputs: 2, Body: largeBody("both")}, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	x := s.Task("j.0")
-	parts := []Part{{"j.0", []byte("first"), Span{0, 1}}, {"j.1", largeBody("second"), Span{1, 1}}}
-	step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Failure, Parts: parts})
+	parts := []record.Part{{ID: "j.0", Body: []byte("first"), Span: record.Span{First: 0, Count: 1}}, {ID: "j.1", Body: largeBody("second"), Span: record.Span{First: 1, Count: 1}}}
+	step(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: record.Failure, Parts: parts})
 	want("j.0", []byte("first"), 0)
 	want("j.1", largeBody("second"), 0)
 
-	step(&WorkerLost{Worker: "w", Incarnation: 1}, &CancelJob{ID: "j"}, &RemoveJob{ID: "j"})
-	s.Advance(2 * Retention)
-	if keys := firstKeys(s.rec, bodyPrefix, ""); len(keys) > 0 {
+	step(&record.WorkerLost{Worker: "w", Incarnation: 1}, &record.CancelJob{ID: "j"}, &record.RemoveJob{ID: "j"})
+	s.Advance(2 * record.Retention)
+	if keys := active.FirstKeys(s.rec, record.BodyPrefix, ""); len(keys) > 0 {
 		t.Errorf("the bodies %q remain", keys)
 	}
 }

@@ -3,21 +3,24 @@ package scheduler
 import (
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // stopWorker lets the worker return all attempts after a time, and starts it again.
 func (s *scene) stopWorker(after int64, drains bool) {
 	s.t.Helper()
 	s.wait(after)
-	c := &Return{Worker: "w", Incarnation: s.state.Worker("w").Incarnation}
+	c := &record.Return{Worker: "w", Incarnation: s.state.Worker("w").Incarnation}
 	for _, t := range s.state.Assigned("w") {
-		c.Attempts = append(c.Attempts, AttemptRef{t.ID, t.Attempt})
+		c.Attempts = append(c.Attempts, record.AttemptRef{Task: t.ID, Number: t.Attempt})
 	}
-	s.do(&DrainWorker{Worker: "w", Drain: drains})
+	s.do(&record.DrainWorker{Worker: "w", Drain: drains})
 	s.do(c)
 	if drains {
-		s.do(&WorkerLost{Worker: "w", Incarnation: c.Incarnation, Guess: true})
-		s.do(&WorkerUp{Worker: "w", Incarnation: c.Incarnation + 1, Slots: 4})
+		s.do(&record.WorkerLost{Worker: "w", Incarnation: c.Incarnation, Guess: true})
+		s.do(&record.WorkerUp{Worker: "w", Incarnation: c.Incarnation + 1, Slots: 4})
 	}
 	s.reload()
 }
@@ -32,36 +35,36 @@ func (s *scene) wantCircling(id string, want bool) {
 
 func TestCircling(t *testing.T) {
 	s := newScene(t, 4)
-	s.do(&RaiseLevel{Level: Resources})
-	s.do(&Submit{ID: "private", Kind: Run})
-	s.submit("first", "n", Timing{})
-	s.submit("second", "n", Timing{})
-	s.submit("saving", "", Timing{})
-	for round := 1; round <= 3*circlingAtAll; round++ { // beyond the range of the counters
-		if round <= circlingInVain {
-			s.wantState("second", Running)
+	s.do(&record.RaiseLevel{Level: since.Resources})
+	s.do(&record.Submit{ID: "private", Kind: record.Run})
+	s.submit("first", "n", record.Timing{})
+	s.submit("second", "n", record.Timing{})
+	s.submit("saving", "", record.Timing{})
+	for round := 1; round <= 3*record.CirclingAtAll; round++ { // beyond the range of the counters
+		if round <= record.CirclingInVain {
+			s.wantState("second", record.Running)
 		}
 		s.do(s.saving("saving", 1, "progress"))
 		s.stopWorker(cutShortAfter, true)
-		s.wantCircling("private", round >= circlingInVain)
-		s.wantCircling("first", round >= circlingInVain)
+		s.wantCircling("private", round >= record.CirclingInVain)
+		s.wantCircling("first", round >= record.CirclingInVain)
 		s.wantCircling("second", false)
-		s.wantCircling("saving", round >= circlingAtAll)
+		s.wantCircling("saving", round >= record.CirclingAtAll)
 	}
-	s.do(&Cancel{ID: "private"})
-	s.stopWorker(second, true)
-	s.wantState("private", Cancelled)
-	s.do(&Retry{ID: "private"})
+	s.do(&record.Cancel{ID: "private"})
+	s.stopWorker(record.Second, true)
+	s.wantState("private", record.Cancelled)
+	s.do(&record.Retry{ID: "private"})
 	for _, saves := range []bool{false, false, true, false, false} {
 		if saves {
 			s.do(s.saving("private", 1, "progress"))
 		}
-		s.stopWorker(second, true)
+		s.stopWorker(record.Second, true)
 		s.wantCircling("private", false)
 	}
-	s.stopWorker(second, true)
+	s.stopWorker(record.Second, true)
 	s.wantCircling("private", true)
-	s.refused(&Submit{ID: "forged", Kind: Run, Options: &TaskOptions{Timing: Timing{cutShort: cutShort{all: 1}}}}, Invalid, "not its client's")
+	s.refused(&record.Submit{ID: "forged", Kind: record.Run, Options: &record.TaskOptions{Timing: record.Timing{CutShort: record.CutShort{All: 1}}}}, record.Invalid, "not its client's")
 }
 
 func TestReturnsThatDoNotCount(t *testing.T) {
@@ -69,14 +72,14 @@ func TestReturnsThatDoNotCount(t *testing.T) {
 		level  uint64
 		after  int64
 		drains bool
-	}{"earlier level": {Resources - 1, second, true}, "not begun": {Resources, cutShortAfter - 1, true}, "no slot": {Resources, second, false}} {
+	}{"earlier level": {since.Resources - 1, record.Second, true}, "not begun": {since.Resources, cutShortAfter - 1, true}, "no slot": {since.Resources, record.Second, false}} {
 		s := newScene(t, 4)
-		s.do(&RaiseLevel{Level: c.level})
-		s.do(&Submit{ID: "a", Kind: Run})
-		for range circlingInVain {
+		s.do(&record.RaiseLevel{Level: c.level})
+		s.do(&record.Submit{ID: "a", Kind: record.Run})
+		for range record.CirclingInVain {
 			s.stopWorker(c.after, c.drains)
 		}
-		if a := s.state.Task("a"); a.Options != nil || a.Causes != nil || a.Attempt <= circlingInVain {
+		if a := s.state.Task("a"); a.Options != nil || a.Causes != nil || a.Attempt <= record.CirclingInVain {
 			t.Errorf("%s: %+v", name, a)
 		}
 	}

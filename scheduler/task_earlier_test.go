@@ -4,19 +4,21 @@ import (
 	"bytes"
 	"reflect"
 	"testing"
+
+	"farm/scheduler/record"
 )
 
 // TestEarlierOutcomes checks that a task keeps its newest outcomes within the limit, and that
 // the records contain them.
 func TestEarlierOutcomes(t *testing.T) {
-	for _, level := range []uint64{FirstLevel, NewestLevel} {
+	for _, level := range []uint64{record.FirstLevel, record.NewestLevel} {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{Level: level})
-		s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-		s.Step(&Submit{ID: "a", Kind: Run, Retries: 9})
-		sizes := []int{10, MaxEarlierBytes + 1, MaxEarlierBytes / 2, 0, MaxEarlierBytes / 2, 7}
+		s.Step(&record.RaiseLevel{Level: level})
+		s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+		s.Step(&record.Submit{ID: "a", Kind: record.Run, Retries: 9})
+		sizes := []int{10, record.MaxEarlierBytes + 1, record.MaxEarlierBytes / 2, 0, record.MaxEarlierBytes / 2, 7}
 		for i, n := range sizes {
-			s.Step(&Complete{Task: "a", Attempt: uint32(i + 1), Worker: "w", Incarnation: 1, Status: Failure, Outcome: bytes.Repeat([]byte{'x'}, n)})
+			s.Step(&record.Complete{Task: "a", Attempt: uint32(i + 1), Worker: "w", Incarnation: 1, Status: record.Failure, Outcome: bytes.Repeat([]byte{'x'}, n)})
 		}
 		var kept []uint32
 		for _, e := range s.Task("a").ReadEarlier() {
@@ -25,7 +27,7 @@ func TestEarlierOutcomes(t *testing.T) {
 				t.Errorf("attempt %d has an outcome of %d bytes", e.Attempt, len(e.Outcome))
 			}
 		}
-		want := map[uint64][]uint32{NewestLevel: {5, 6}}[level]
+		want := map[uint64][]uint32{record.NewestLevel: {5, 6}}[level]
 		if !reflect.DeepEqual(kept, want) {
 			t.Errorf("level %d: the outcomes of attempts %v are kept, not of %v", level, kept, want)
 		}

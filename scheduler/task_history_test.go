@@ -10,16 +10,18 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // checkHistories checks that tasks and the records of their histories belong together.
 func checkHistories(s *State) (err error) {
 	histories := historyRecords{}
-	for _, t := range s.tasks.byID {
+	for _, t := range s.tasks.ByID {
 		histories.add(t)
 	}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		histories.add(mustTask(rec))
+		histories.add(record.MustTask(rec))
 		return true
 	})
 	s.rec.Scan("y", "", func(key string, b []byte) bool {
@@ -38,20 +40,20 @@ func TestStoredHistoryIsTheSame(t *testing.T) {
 	for seed := range seeds.Range(5, 50) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		oracle, s := mustLoad(plainRecords{}), mustLoad(plainRecords{})
-		both := func(c Command) {
+		both := func(c record.Command) {
 			oracle.Step(c)
 			s.Step(c)
 		}
-		both(&RaiseLevel{storedHistory - 1})
-		both(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-		both(&Submit{ID: "a", Kind: Run, Retries: 11})
+		both(&record.RaiseLevel{Level: since.StoredHistory - 1})
+		both(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+		both(&record.Submit{ID: "a", Kind: record.Run, Retries: 11})
 		raiseAt := rnd.IntN(15)
 		for i := range 40 {
 			if i == raiseAt {
-				s.Step(&RaiseLevel{storedHistory})
+				s.Step(&record.RaiseLevel{Level: since.StoredHistory})
 			}
 			c := success(s.Task("a"), 0)
-			c.Status, c.Cause = Failure, strings.Repeat("e", rnd.IntN(300))
+			c.Status, c.Cause = record.Failure, strings.Repeat("e", rnd.IntN(300))
 			c.Outcome = bytes.Repeat([]byte{byte(i)}, rnd.IntN(1<<rnd.IntN(20)))
 			c.Usage.CPUMicros = rnd.Uint64N(2)
 			both(c)
@@ -63,13 +65,13 @@ func TestStoredHistoryIsTheSame(t *testing.T) {
 			if !reflect.DeepEqual(got.ReadEarlier(), want.Earlier) {
 				t.Fatalf("seed %d, attempt %d: the %d earlier attempts differ from the %d of the oracle", seed, i, len(got.ReadEarlier()), len(want.Earlier))
 			}
-			if size := len(got.append(nil)); i >= raiseAt && !got.State.Final() && size > 2*MaxCauseBytes {
+			if size := len(got.Append(nil)); i >= raiseAt && !got.State.Final() && size > 2*record.MaxCauseBytes {
 				t.Fatalf("seed %d, attempt %d: the live task has %d bytes", seed, i, size)
 			}
-			both(&Retry{ID: "a"}) // if it has failed for good
+			both(&record.Retry{ID: "a"}) // if it has failed for good
 		}
-		s.Step(&Complete{Task: "a", Attempt: s.Task("a").Attempt, Worker: "w", Incarnation: 1, Status: Success})
-		s.Advance(2 * Retention)
+		s.Step(&record.Complete{Task: "a", Attempt: s.Task("a").Attempt, Worker: "w", Incarnation: 1, Status: record.Success})
+		s.Advance(2 * record.Retention)
 		if err := checkHistories(s); err != nil || s.Task("a") != nil {
 			t.Fatalf("seed %d: the expired task has left records: %v", seed, err)
 		}

@@ -6,18 +6,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func newSceneOfLevel(t *testing.T, level uint64) *scene {
 	s := newStepScene(t)
-	s.state.Step(&RaiseLevel{level})
+	s.state.Step(&record.RaiseLevel{Level: level})
 	return s
 }
 
 // call submits a task outside all steps, with its ID as its body.
 func (s *scene) call(id, namespace string) {
 	s.t.Helper()
-	s.do(&Submit{ID: id, Namespace: namespace, Kind: Run, Body: []byte(id)})
+	s.do(&record.Submit{ID: id, Namespace: namespace, Kind: record.Run, Body: []byte(id)})
 }
 
 // runAll finishes all tasks that can run without a further command, each after a restart.
@@ -33,9 +36,9 @@ func (s *scene) runAll() {
 }
 
 func TestLaterTasksFollowAWithheldMessage(t *testing.T) {
-	for level, want := range map[uint64]string{recordedSteps: "> bc0 read a ac0", orderedMessages: "> a ac0 bc0 read"} {
+	for level, want := range map[uint64]string{since.RecordedSteps: "> bc0 read a ac0", since.OrderedMessages: "> a ac0 bc0 read"} {
 		s := newSceneOfLevel(t, level)
-		s.do(&OpenStep{ID: "a", Group: trio})
+		s.do(&record.OpenStep{ID: "a", Group: trio})
 		s.part("a", 0)
 		s.do(s.logReport("a-0", "c1"))
 		s.call("b", "c0")
@@ -49,8 +52,8 @@ func TestLaterTasksFollowAWithheldMessage(t *testing.T) {
 }
 
 func TestWithheldMessageDelaysNoOtherSender(t *testing.T) {
-	s := newSceneOfLevel(t, orderedMessages)
-	s.do(&OpenStep{ID: "a", Group: trio})
+	s := newSceneOfLevel(t, since.OrderedMessages)
+	s.do(&record.OpenStep{ID: "a", Group: trio})
 	s.part("a", 0)
 	s.do(s.logReport("a-0", "c1"))
 	s.call("b", "c2")
@@ -62,10 +65,10 @@ func TestWithheldMessageDelaysNoOtherSender(t *testing.T) {
 
 // Each step has a part behind a message for which the other step's client has submitted no part.
 func TestStepsOfDeadClientsDoNotWaitForEachOther(t *testing.T) {
-	s := newSceneOfLevel(t, orderedMessages)
+	s := newSceneOfLevel(t, since.OrderedMessages)
 	for step, receiver := range []string{"c1", "c2"} {
 		id := fmt.Sprint("s", step)
-		s.do(&OpenStep{ID: id, Group: trio})
+		s.do(&record.OpenStep{ID: id, Group: trio})
 		s.part(id, 0)
 		s.do(s.logReport(id+"-0", receiver))
 	}
@@ -76,7 +79,7 @@ func TestStepsOfDeadClientsDoNotWaitForEachOther(t *testing.T) {
 	s.runAll()
 	s.wantLog("c1", ">")
 	for range 2 { // the end of the first wait lets the part of the second step run
-		s.wait(clientPatience)
+		s.wait(record.ClientPatience)
 		s.runAll()
 	}
 	s.wantLog("c1", "> s0c0 bc0 s1")
@@ -89,10 +92,10 @@ func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 	nexts := map[string]func(*scene){
 		"a cell": func(s *scene) { s.call("b", "c1") },
 		"a timer": func(s *scene) {
-			s.do(&Submit{ID: "b", Namespace: "c1", Kind: Run, Body: []byte("b"), Delay: 1})
+			s.do(&record.Submit{ID: "b", Namespace: "c1", Kind: record.Run, Body: []byte("b"), Delay: 1})
 		},
 		"the next step": func(s *scene) {
-			s.do(&OpenStep{ID: "b", Group: trio})
+			s.do(&record.OpenStep{ID: "b", Group: trio})
 			s.part("b", 1)
 		},
 	}
@@ -101,15 +104,15 @@ func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 			t.Run(fmt.Sprint(name, raisesLate), func(t *testing.T) {
 				s := newStepScene(t)
 				if !raisesLate {
-					s.do(&RaiseLevel{orderedMessages})
+					s.do(&record.RaiseLevel{Level: since.OrderedMessages})
 				}
 				s.smallPortion()
-				s.do(&OpenStep{ID: "a", Group: trio[:2]})
+				s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 				s.part("a", 0)
 				s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, messages)...))
 				s.part("a", 1)
 				s.do(s.logReport("a-1"))
-				s.state.Step(&RaiseLevel{orderedMessages})
+				s.state.Step(&record.RaiseLevel{Level: since.OrderedMessages})
 				next(s)
 				s.runAll()
 				s.wantLog("c1", "> a"+strings.Repeat(" ac0", messages)+" b")
@@ -119,25 +122,25 @@ func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 }
 
 func TestSetFollowsTheMessagesBehindATransaction(t *testing.T) {
-	s := newSceneOfLevel(t, orderedMessages)
-	s.do(&OpenStep{ID: "a", Group: trio[:2]})
+	s := newSceneOfLevel(t, since.OrderedMessages)
+	s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 	s.part("a", 0)
-	s.do(&Submit{ID: "a-1", Namespace: "c1", Kind: Run, Step: "a", Options: &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "c2"}}}}})
+	s.do(&record.Submit{ID: "a-1", Namespace: "c1", Kind: record.Run, Step: "a", Options: &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "c2"}}}}})
 	s.do(s.logReport("a-0", "c1"))
 	s.setLog("reset", "c1")
-	s.end("a-1", Permanent)
-	s.wantState("reset", Queued)
+	s.end("a-1", record.Permanent)
+	s.wantState("reset", record.Queued)
 	s.runAll()
-	s.wantState("a-0/0", Succeeded)
+	s.wantState("a-0/0", record.Succeeded)
 	s.wantLog("c1", ">")
 }
 
 func TestMessageBehindAFailedLoopLeavesItsReceiverFree(t *testing.T) {
-	s := newSceneOfLevel(t, orderedMessages)
+	s := newSceneOfLevel(t, since.OrderedMessages)
 	s.do(loopOf(1, false))
 	parts := s.heads()
 	s.do(s.logReport(parts[0].ID, "c1"))
-	s.end(parts[1].ID, Permanent)
+	s.end(parts[1].ID, record.Permanent)
 	s.call("b", "c0")
 	s.do(s.logReport("b", "c1"))
 	s.call("repair", "c1")
@@ -155,12 +158,12 @@ func TestMessageBehindAFailedLoopLeavesItsReceiverFree(t *testing.T) {
 // their order, all work must end, and a restarted replica must agree after each command.
 func TestRoutesKeepTheirOrder(t *testing.T) {
 	for seed := range uint64(12) {
-		s, rnd := newSceneOfLevel(t, orderedMessages), rand.New(rand.NewPCG(seed, 1))
-		s.do(&SetMemory{Bytes: 400_000 << (seed % 2 * 10), Node: "n"})
-		h := routeHistory{scene: s, rnd: rnd, received: map[route]int{}}
-		for i := 0; i < 80 || len(s.state.tasks.byID)+len(h.parts) > 0; i++ {
+		s, rnd := newSceneOfLevel(t, since.OrderedMessages), rand.New(rand.NewPCG(seed, 1))
+		s.do(&record.SetMemory{Bytes: 400_000 << (seed % 2 * 10), Node: "n"})
+		h := routeHistory{scene: s, rnd: rnd, received: map[record.Route]int{}}
+		for i := 0; i < 80 || len(s.state.tasks.ByID)+len(h.parts) > 0; i++ {
 			if i == 3000 {
-				t.Fatalf("seed %d: %d tasks never end", seed, len(s.state.tasks.byID))
+				t.Fatalf("seed %d: %d tasks never end", seed, len(s.state.tasks.ByID))
 			}
 			restarted := s.state.twin()
 			s.wait(1)
@@ -174,7 +177,7 @@ func TestRoutesKeepTheirOrder(t *testing.T) {
 				}
 			}
 		}
-		if !s.state.latecomers.isIdle() || len(s.state.latecomers.ofSteps) > 0 {
+		if !s.state.latecomers.IsIdle() || len(s.state.latecomers.OfSteps) > 0 {
 			t.Fatalf("seed %d: the idle farm has %+v", seed, s.state.latecomers)
 		}
 	}
@@ -183,24 +186,24 @@ func TestRoutesKeepTheirOrder(t *testing.T) {
 type routeHistory struct {
 	*scene
 	rnd      *rand.Rand
-	parts    []*Submit // that their clients have yet to submit
+	parts    []*record.Submit // that their clients have yet to submit
 	sent     int
-	received map[route]int // the highest number
+	received map[record.Route]int // the highest number
 	err      error
 }
 
-func (h *routeHistory) next(i int, addsWork bool) Command {
+func (h *routeHistory) next(i int, addsWork bool) record.Command {
 	id, heads := fmt.Sprint("t", i), h.heads()
 	switch n := h.rnd.IntN(20); {
 	case addsWork && i == 20:
 		return loopOf(3, false)
 	case addsWork && n < 2:
 		for position, name := range trio {
-			h.parts = append(h.parts, &Submit{ID: fmt.Sprint(id, "-", position), Namespace: name, Kind: Run, Step: id})
+			h.parts = append(h.parts, &record.Submit{ID: fmt.Sprint(id, "-", position), Namespace: name, Kind: record.Run, Step: id})
 		}
-		return &OpenStep{ID: id, Group: trio}
+		return &record.OpenStep{ID: id, Group: trio}
 	case addsWork && n < 4:
-		return &Submit{ID: id, Namespace: trio[h.rnd.IntN(3)], Kind: Run}
+		return &record.Submit{ID: id, Namespace: trio[h.rnd.IntN(3)], Kind: record.Run}
 	case len(h.parts) > 0 && n < 8:
 		at := h.rnd.IntN(len(h.parts))
 		c := h.parts[at]
@@ -209,25 +212,25 @@ func (h *routeHistory) next(i int, addsWork bool) Command {
 	case len(heads) > 0:
 		return h.finish(heads[h.rnd.IntN(len(heads))])
 	}
-	return &Tick{}
+	return &record.Tick{}
 }
 
 // finish checks the number of a message, and returns a report with further messages.
-func (h *routeHistory) finish(t *TaskRecord) *Complete {
+func (h *routeHistory) finish(t *record.Task) *record.Complete {
 	var number int
-	r := route{to: t.Namespace}
-	if n, _ := fmt.Sscan(string(t.Body), &number, &r.from); n == 2 {
+	r := record.Route{To: t.Namespace}
+	if n, _ := fmt.Sscan(string(t.Body), &number, &r.From); n == 2 {
 		if number < h.received[r] {
 			h.err = fmt.Errorf("message %d arrives after %d on %v", number, h.received[r], r)
 		}
 		h.received[r] = number
 	}
 	c := h.logReport(t.ID)
-	c.Delta = Delta{}
+	c.Delta = record.Delta{}
 	for i := range h.rnd.IntN(max(4-2*int(t.Depth), 1)) {
 		h.sent++
 		body := fmt.Append(nil, h.sent, " ", t.Namespace)
-		c.Submits = append(c.Submits, &Submit{ID: fmt.Sprint(t.ID, "/", i), Namespace: trio[h.rnd.IntN(3)], Kind: Run, Body: body})
+		c.Submits = append(c.Submits, &record.Submit{ID: fmt.Sprint(t.ID, "/", i), Namespace: trio[h.rnd.IntN(3)], Kind: record.Run, Body: body})
 	}
 	return c
 }
@@ -235,14 +238,14 @@ func (h *routeHistory) finish(t *TaskRecord) *Complete {
 // A retried message keeps its old number in its step. With that number as its place, it would stand
 // before a part whose message it must follow.
 func TestRetriedMessageStaysBehindThePartOfAnotherStep(t *testing.T) {
-	s := newSceneOfLevel(t, orderedMessages)
+	s := newSceneOfLevel(t, since.OrderedMessages)
 	for _, step := range []string{"a", "b"} {
-		s.do(&OpenStep{ID: step, Group: trio[:2]})
+		s.do(&record.OpenStep{ID: step, Group: trio[:2]})
 		s.part(step, 0)
 		s.do(s.logReport(step+"-0", "c1"))
 	}
-	s.do(&Cancel{ID: "a-0/0"})
-	s.do(&Retry{ID: "a-0/0"})
+	s.do(&record.Cancel{ID: "a-0/0"})
+	s.do(&record.Retry{ID: "a-0/0"})
 	s.part("a", 1)
 	s.part("b", 1)
 	s.runAll()
@@ -250,12 +253,12 @@ func TestRetriedMessageStaysBehindThePartOfAnotherStep(t *testing.T) {
 }
 
 func TestRetriedMessageDoesNotWaitForItself(t *testing.T) {
-	s := newSceneOfLevel(t, orderedMessages)
-	s.do(&OpenStep{ID: "a", Group: trio[:2]})
+	s := newSceneOfLevel(t, since.OrderedMessages)
+	s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 	s.part("a", 0)
 	s.do(s.logReport("a-0", "c1"))
-	s.do(&Cancel{ID: "a-0/0"})
-	s.do(&Retry{ID: "a-0/0"})
+	s.do(&record.Cancel{ID: "a-0/0"})
+	s.do(&record.Retry{ID: "a-0/0"})
 	s.part("a", 1)
 	s.runAll()
 	s.wantLog("c1", "> a ac0")
@@ -263,8 +266,8 @@ func TestRetriedMessageDoesNotWaitForItself(t *testing.T) {
 
 // latecomerScene has the latecomer b/0 in c1, whose line is empty.
 func latecomerScene(t *testing.T) *scene {
-	s := newSceneOfLevel(t, orderedMessages)
-	s.do(&OpenStep{ID: "a", Group: trio})
+	s := newSceneOfLevel(t, since.OrderedMessages)
+	s.do(&record.OpenStep{ID: "a", Group: trio})
 	s.part("a", 0)
 	s.do(s.logReport("a-0", "c1"))
 	s.call("b", "c0")
@@ -282,12 +285,12 @@ func TestPrefixFindsALatecomer(t *testing.T) {
 }
 
 func TestLatecomersCannotOverfillTheMemory(t *testing.T) {
-	for _, kind := range []Kind{Run, Patch} {
+	for _, kind := range []record.Kind{record.Run, record.Patch} {
 		s := latecomerScene(t)
 		const limit = 400_000
-		s.do(&SetMemory{Bytes: limit, Node: "n"})
-		d := Delta{Put: []Item{{Key: "v/new", Value: []byte("1")}}}
-		for i := 0; s.state.Step(&Submit{ID: fmt.Sprint("t", i), Namespace: "c1", Kind: kind, Body: d.Encode()}).Code == OK; i++ {
+		s.do(&record.SetMemory{Bytes: limit, Node: "n"})
+		d := record.Delta{Put: []record.Item{{Key: "v/new", Value: []byte("1")}}}
+		for i := 0; s.state.Step(&record.Submit{ID: fmt.Sprint("t", i), Namespace: "c1", Kind: kind, Body: d.Encode()}).Code == record.OK; i++ {
 			if used := s.state.memoryUsed(); used > limit*4/3 {
 				t.Fatalf("tasks of kind %v take %d of %d bytes", kind, used, limit)
 			}
@@ -298,14 +301,14 @@ func TestLatecomersCannotOverfillTheMemory(t *testing.T) {
 
 // The later message would run as soon as the undo has begun, and then prevent the restore of c1.
 func TestUndoNoticesAMessageThatWaitsForTheLoop(t *testing.T) {
-	s := newSceneOfLevel(t, orderedMessages)
-	s.do(&OpenStep{ID: "l", Group: trio[:2], Rounds: 1, Task: &Submit{Kind: Run}})
+	s := newSceneOfLevel(t, since.OrderedMessages)
+	s.do(&record.OpenStep{ID: "l", Group: trio[:2], Rounds: 1, Task: &record.Submit{Kind: record.Run}})
 	parts := s.heads()
 	s.do(s.logReport(parts[0].ID, "bank", "other"))
 	s.do(s.logReport(parts[1].ID))
 	s.do(s.logReport(parts[0].ID+"/0", "c1"))
-	s.end(parts[0].ID+"/1", Permanent)
+	s.end(parts[0].ID+"/1", record.Permanent)
 	s.call("b", "bank")
 	s.do(s.logReport("b", "c1"))
-	s.refused(&ChangeStep{ID: "l", Change: UndoStep}, Conflict, "c1: it has unfinished tasks")
+	s.refused(&record.ChangeStep{ID: "l", Change: record.UndoStep}, record.Conflict, "c1: it has unfinished tasks")
 }

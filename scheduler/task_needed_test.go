@@ -6,39 +6,41 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-const minute = 60 * second
+const minute = 60 * record.Second
 
-var inAllocation = []string{allocationNeed + "a"}
+var inAllocation = []string{record.AllocationNeed + "a"}
 
 // newEndingScene returns a scene without workers.
 func newEndingScene(t *testing.T, level uint64) *scene {
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{Level: level})
-	s.do(&WorkerLost{Worker: "w", Incarnation: 1})
+	s.do(&record.RaiseLevel{Level: level})
+	s.do(&record.WorkerLost{Worker: "w", Incarnation: 1})
 	return s
 }
 
 func (s *scene) startEnding(worker string, lifetime int64, has []string) {
-	s.do(&WorkerUp{Worker: worker, Incarnation: 1, Slots: 1, Has: has, Offer: Offer{Ends: s.state.Clock + lifetime}})
+	s.do(&record.WorkerUp{Worker: worker, Incarnation: 1, Slots: 1, Has: has, Offer: record.Offer{Ends: s.state.Clock + lifetime}})
 	s.reload()
 }
 
 // leave lets a worker return its attempts and end.
 func (s *scene) leave(worker string) {
-	c := &Return{Worker: worker, Incarnation: 1}
+	c := &record.Return{Worker: worker, Incarnation: 1}
 	for _, t := range s.state.Assigned(worker) {
-		c.Attempts = append(c.Attempts, AttemptRef{t.ID, t.Attempt})
+		c.Attempts = append(c.Attempts, record.AttemptRef{Task: t.ID, Number: t.Attempt})
 	}
-	s.do(&DrainWorker{Worker: worker, Drain: true})
+	s.do(&record.DrainWorker{Worker: worker, Drain: true})
 	s.do(c)
-	s.do(&WorkerLost{Worker: worker, Incarnation: 1, Guess: true})
+	s.do(&record.WorkerLost{Worker: worker, Incarnation: 1, Guess: true})
 }
 
 // runsOn returns the worker of a running task, or "".
 func (s *scene) runsOn(id string) string {
-	if t := s.state.Task(id); t.State == Running {
+	if t := s.state.Task(id); t.State == record.Running {
 		return t.Worker
 	}
 	return ""
@@ -54,22 +56,22 @@ func TestWorkerForAReturnedTask(t *testing.T) {
 		lacksLongWorker bool
 		want            string
 	}{
-		"earlier level":           {level: thriftyAllocations - 1, has: inAllocation, want: "a"},
+		"earlier level":           {level: since.ThriftyAllocations - 1, has: inAllocation, want: "a"},
 		"preference":              {want: "b"},
 		"no better worker":        {lacksLongWorker: true, want: "a"},
 		"allocation":              {has: inAllocation, want: "b"},
 		"no better allocation":    {has: inAllocation, lacksLongWorker: true},
 		"signal to all processes": {has: inAllocation, signal: true, lacksLongWorker: true},
 		"checkpoint":              {has: inAllocation, saves: true, want: "a"},
-		"restart file":            {has: inAllocation, losses: noLossLimit, lacksLongWorker: true, want: "a"},
+		"restart file":            {has: inAllocation, losses: record.NoLossLimit, lacksLongWorker: true, want: "a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.level == 0 {
-				c.level = thriftyAllocations
+				c.level = since.ThriftyAllocations
 			}
 			s := newEndingScene(t, c.level)
 			s.startEnding("w", 60*minute, c.has)
-			s.do(&Submit{ID: "t", Kind: Run, Options: &TaskOptions{FailAfterLosses: c.losses}})
+			s.do(&record.Submit{ID: "t", Kind: record.Run, Options: &record.TaskOptions{FailAfterLosses: c.losses}})
 			s.startEnding("a", 90*minute, c.has)
 			if !c.lacksLongWorker {
 				s.startEnding("b", 180*minute, c.has)
@@ -79,7 +81,7 @@ func TestWorkerForAReturnedTask(t *testing.T) {
 				s.do(s.saving("t", 1, "progress"))
 			}
 			if c.signal {
-				s.do(&Complete{Task: "t", Attempt: 1, Worker: "w", Incarnation: 1, Status: Disturbed, Cause: "signal"})
+				s.do(&record.Complete{Task: "t", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Disturbed, Cause: "signal"})
 			}
 			s.leave("w")
 			s.reload()
@@ -94,8 +96,8 @@ func TestWorkerForAReturnedTask(t *testing.T) {
 // never waits beside such a worker.
 func TestReturnedTaskAmongAllocations(t *testing.T) {
 	for seed := range seeds.Range(30, 300) {
-		s, random := newEndingScene(t, thriftyAllocations), rand.New(rand.NewPCG(seed, 0))
-		s.do(&Submit{ID: "t", Kind: Run})
+		s, random := newEndingScene(t, since.ThriftyAllocations), rand.New(rand.NewPCG(seed, 0))
+		s.do(&record.Submit{ID: "t", Kind: record.Run})
 		var needed, began int64
 		for step := range 40 {
 			before, fresh := s.runsOn("t"), ""
@@ -115,17 +117,17 @@ func TestReturnedTaskAmongAllocations(t *testing.T) {
 				t.Fatalf("seed %d: the task waits beside the new allocation %s", seed, fresh)
 			case now == "":
 				for _, w := range s.state.Workers() {
-					if w.Offer.Ends-s.state.Clock > needed+needed/10+2*second {
+					if w.Offer.Ends-s.state.Clock > needed+needed/10+2*record.Second {
 						t.Fatalf("seed %d: the task waits beside %s", seed, w.ID)
 					}
 				}
 			case now != before:
 				left := s.state.Worker(now).Offer.Ends - s.state.Clock
 				if fresh != "" {
-					needed = min(needed, s.state.Worker(fresh).Offer.Ends-s.state.Clock-2*freshTime)
+					needed = min(needed, s.state.Worker(fresh).Offer.Ends-s.state.Clock-2*record.FreshTime)
 				}
 				if needed > 0 && left <= needed {
-					t.Fatalf("seed %d: the task has needed %d s, and %s has %d s left", seed, needed/second, now, left/second)
+					t.Fatalf("seed %d: the task has needed %d s, and %s has %d s left", seed, needed/record.Second, now, left/record.Second)
 				}
 				began = s.state.Clock
 			}
@@ -134,47 +136,47 @@ func TestReturnedTaskAmongAllocations(t *testing.T) {
 }
 
 func TestFirstFailuresInAllocationsPause(t *testing.T) {
-	for level, want := range map[uint64]TaskState{thriftyAllocations - 1: Running, thriftyAllocations: Queued} {
+	for level, want := range map[uint64]record.TaskState{since.ThriftyAllocations - 1: record.Running, since.ThriftyAllocations: record.Queued} {
 		s := newEndingScene(t, level)
 		s.startEnding("w", 60*minute, inAllocation)
-		s.do(&OpenJob{ID: "j"})
+		s.do(&record.OpenJob{ID: "j"})
 		submit := func(id string) {
-			s.do(&Submit{ID: id, Job: "j", Kind: Run, Inputs: 1, Retries: 1, Options: &TaskOptions{Needs: inAllocation}})
+			s.do(&record.Submit{ID: id, Job: "j", Kind: record.Run, Inputs: 1, Retries: 1, Options: &record.TaskOptions{Needs: inAllocation}})
 		}
 		submit("first")
-		s.end("first", Failure)
+		s.end("first", record.Failure)
 		s.wantState("first", want)
 		s.wait(machinePause)
-		s.end("first", Success)
+		s.end("first", record.Success)
 		submit("later")
-		s.end("later", Failure)
-		s.wantState("later", Running)
+		s.end("later", record.Failure)
+		s.wantState("later", record.Running)
 	}
 }
 
 func TestJobWithoutLabelsPausesInAnAllocation(t *testing.T) {
-	for level, want := range map[uint64]TaskState{pausesInAllAllocations - 1: Running, pausesInAllAllocations: Queued} {
+	for level, want := range map[uint64]record.TaskState{since.PausesInAllAllocations - 1: record.Running, since.PausesInAllAllocations: record.Queued} {
 		s := newEndingScene(t, level)
 		s.startEnding("w", 60*minute, inAllocation)
-		s.do(&OpenJob{ID: "j"})
-		s.do(&Submit{ID: "first", Job: "j", Kind: Run, Inputs: 1, Retries: 1})
-		s.end("first", Failure)
+		s.do(&record.OpenJob{ID: "j"})
+		s.do(&record.Submit{ID: "first", Job: "j", Kind: record.Run, Inputs: 1, Retries: 1})
+		s.end("first", record.Failure)
 		s.wantState("first", want)
 		s.wait(machinePause)
-		s.wantState("first", Running)
+		s.wantState("first", record.Running)
 	}
 }
 
 func TestInputsWaitForTheirOwnAllocations(t *testing.T) {
-	own := []string{ownAllocationNeed, inAllocation[0]}
-	s := newEndingScene(t, singleAttempts)
+	own := []string{record.OwnAllocationNeed, inAllocation[0]}
+	s := newEndingScene(t, since.SingleAttempts)
 	s.startEnding("w", 60*minute, own)
 	for _, id := range []string{"first", "second"} {
-		s.do(&Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: own}})
+		s.do(&record.Submit{ID: id, Kind: record.Run, Options: &record.TaskOptions{Needs: own}})
 	}
-	s.do(&DrainWorker{Worker: "w", Drain: true})
-	s.wantState("first", Running)
-	second := s.wantState("second", Queued)
+	s.do(&record.DrainWorker{Worker: "w", Drain: true})
+	s.wantState("first", record.Running)
+	second := s.wantState("second", record.Queued)
 	if reason := s.state.WaitReasons().Of(second); second.Attempt != 0 || reason.Stuck {
 		t.Errorf("after %d attempts, the task waits for %+v", second.Attempt, reason)
 	}

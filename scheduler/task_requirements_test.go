@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
 )
 
 func (f fields) amounts() resources.Amounts {
@@ -17,54 +19,56 @@ func (f fields) amounts() resources.Amounts {
 	return a
 }
 
-func (f fields) offer() Offer { return Offer{f.amounts(), f.number("ends", 0) * second} }
+func (f fields) offer() record.Offer {
+	return record.Offer{Amounts: f.amounts(), Ends: f.number("ends", 0) * record.Second}
+}
 
-func (f fields) requirements() *Requirements {
-	if r := (Requirements{Amounts: f.amounts(), Duration: f.number("duration", 0) * second}); !r.None() || r.Duration > 0 {
+func (f fields) requirements() *record.Requirements {
+	if r := (record.Requirements{Amounts: f.amounts(), Duration: f.number("duration", 0) * record.Second}); !r.None() || r.Duration > 0 {
 		return &r
 	}
 	return nil
 }
 
-func largeEnough(s *State, w *Worker, t *TaskRecord) bool {
+func largeEnough(s *State, w *record.Worker, t *record.Task) bool {
 	r := t.Requirements()
-	return r == nil || w.Offer.Covers(r.Amounts) && (r.Duration == 0 || w.Offer.Ends == 0 || w.Offer.Ends-s.Clock-second >= r.TotalDuration())
+	return r == nil || w.Offer.Covers(r.Amounts) && (r.Duration == 0 || w.Offer.Ends == 0 || w.Offer.Ends-s.Clock-record.Second >= r.TotalDuration())
 }
 
 // busyFarm is a state whose attempts end one at a time, in the order of their start.
 type busyFarm struct {
 	state   *State
-	running []*TaskRecord
+	running []*record.Task
 	ids     int
 }
 
 func newBusyFarm() *busyFarm {
 	f := &busyFarm{state: mustLoad(plainRecords{})}
-	f.state.Step(&RaiseLevel{Level: NewestLevel})
+	f.state.Step(&record.RaiseLevel{Level: record.NewestLevel})
 	return f
 }
 
-func (f *busyFarm) step(c Command) Result {
+func (f *busyFarm) step(c record.Command) record.Result {
 	f.state.Advance(f.state.Clock + 1e6)
 	r := f.state.Step(c)
 	for _, e := range f.state.Effects() {
-		if e.Kind == Assigned {
+		if e.Kind == record.Assigned {
 			f.running = append(f.running, e.Task)
 		}
 	}
 	return r
 }
 
-func (f *busyFarm) submit(c Submit) Result {
+func (f *busyFarm) submit(c record.Submit) record.Result {
 	f.ids++
-	c.ID, c.Kind = fmt.Sprint("t", f.ids), Run
+	c.ID, c.Kind = fmt.Sprint("t", f.ids), record.Run
 	return f.step(&c)
 }
 
 // endOldest completes the oldest attempt, and returns its task.
-func (f *busyFarm) endOldest(took int64) *TaskRecord {
-	t := takeFirst(&f.running)
-	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: Success, Duration: took}
+func (f *busyFarm) endOldest(took int64) *record.Task {
+	t := active.TakeFirst(&f.running)
+	c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: record.Success, Duration: took}
 	if n := f.state.Namespace(t.Namespace); n != nil {
 		c.BaseVersion = n.Version
 	}
@@ -72,8 +76,8 @@ func (f *busyFarm) endOldest(took int64) *TaskRecord {
 	return t
 }
 
-func asking(o TaskOptions, cpus, gpus uint32) *TaskOptions {
-	o.Requires = (&Requirements{Amounts: resources.Amounts{CPUs: cpus}})
+func asking(o record.TaskOptions, cpus, gpus uint32) *record.TaskOptions {
+	o.Requires = (&record.Requirements{Amounts: resources.Amounts{CPUs: cpus}})
 	if gpus > 0 {
 		o.Requires.Counted = map[string]uint32{"gpu": gpus}
 	}
@@ -83,48 +87,48 @@ func asking(o TaskOptions, cpus, gpus uint32) *TaskOptions {
 // A large task starts although each small task that ends is replaced by another one, and the other workers
 // stay busy meanwhile.
 func TestLargeRequirementsDoNotStarve(t *testing.T) {
-	var none TaskOptions
-	keyA, keyB, limited := TaskOptions{Key: "a"}, TaskOptions{Key: "b"}, TaskOptions{Queue: "limited"}
-	offer := Offer{Amounts: asking(none, 4, 4).Requires.Amounts}
+	var none record.TaskOptions
+	keyA, keyB, limited := record.TaskOptions{Key: "a"}, record.TaskOptions{Key: "b"}, record.TaskOptions{Queue: "limited"}
+	offer := record.Offer{Amounts: asking(none, 4, 4).Requires.Amounts}
 	for name, c := range map[string]struct {
-		large *TaskOptions
-		small []Submit
+		large *record.TaskOptions
+		small []record.Submit
 		took  int64
 		churn bool // a worker is replaced from time to time by one that is too small
 	}{
-		"plain tasks":        {large: asking(none, 4, 0), small: []Submit{{}}, took: second},
-		"work in advance":    {large: asking(none, 4, 0), small: []Submit{{}}, took: 20e6},
-		"small requests":     {large: asking(none, 4, 0), small: []Submit{{Options: asking(none, 1, 0)}}, took: second},
-		"namespaces":         {large: asking(none, 4, 0), small: []Submit{{Namespace: "a"}, {Namespace: "b"}, {Namespace: "c"}}, took: 1e6},
-		"GPUs":               {large: asking(none, 0, 4), small: []Submit{{Options: asking(none, 0, 1)}, {}}, took: second},
-		"keys":               {large: asking(keyA, 4, 0), small: []Submit{{Options: &keyA}, {Options: &keyB}}, took: second},
-		"a limited queue":    {large: asking(limited, 4, 0), small: []Submit{{Options: &limited}, {}}, took: second},
-		"workers that leave": {large: asking(none, 4, 0), small: []Submit{{}}, took: second, churn: true},
+		"plain tasks":        {large: asking(none, 4, 0), small: []record.Submit{{}}, took: record.Second},
+		"work in advance":    {large: asking(none, 4, 0), small: []record.Submit{{}}, took: 20e6},
+		"small requests":     {large: asking(none, 4, 0), small: []record.Submit{{Options: asking(none, 1, 0)}}, took: record.Second},
+		"namespaces":         {large: asking(none, 4, 0), small: []record.Submit{{Namespace: "a"}, {Namespace: "b"}, {Namespace: "c"}}, took: 1e6},
+		"GPUs":               {large: asking(none, 0, 4), small: []record.Submit{{Options: asking(none, 0, 1)}, {}}, took: record.Second},
+		"keys":               {large: asking(keyA, 4, 0), small: []record.Submit{{Options: &keyA}, {Options: &keyB}}, took: record.Second},
+		"a limited queue":    {large: asking(limited, 4, 0), small: []record.Submit{{Options: &limited}, {}}, took: record.Second},
+		"workers that leave": {large: asking(none, 4, 0), small: []record.Submit{{}}, took: record.Second, churn: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newBusyFarm()
-			f.step(&SetQueue{Name: "limited", Concurrency: new(uint32(2))})
+			f.step(&record.SetQueue{Name: "limited", Concurrency: new(uint32(2))})
 			for i := range 3 {
-				f.step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: 4, Offer: offer})
+				f.step(&record.WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: 4, Offer: offer})
 			}
 			for i := range 24 {
 				f.submit(c.small[i%len(c.small)])
 			}
-			f.step(&Submit{ID: "large", Kind: Run, Options: c.large})
+			f.step(&record.Submit{ID: "large", Kind: record.Run, Options: c.large})
 			for i := range 24 {
 				f.submit(c.small[i%len(c.small)])
 			}
-			for ended := 0; f.state.Task("large").State == Queued; ended++ {
+			for ended := 0; f.state.Task("large").State == record.Queued; ended++ {
 				if ended > 300 {
 					t.Fatal("the large task still waits")
 				}
 				if c.churn && (ended == 22 || ended == 26) {
 					w := f.state.Workers()[ended%3]
-					f.running = slices.DeleteFunc(f.running, func(t *TaskRecord) bool { return t.Worker == w.ID })
-					f.step(&WorkerUp{Worker: w.ID, Incarnation: 2, Slots: 4, Offer: Offer{Amounts: resources.Amounts{CPUs: 2}}})
+					f.running = slices.DeleteFunc(f.running, func(t *record.Task) bool { return t.Worker == w.ID })
+					f.step(&record.WorkerUp{Worker: w.ID, Incarnation: 2, Slots: 4, Offer: record.Offer{Amounts: resources.Amounts{CPUs: 2}}})
 				}
 				old := f.endOldest(c.took)
-				f.submit(Submit{Namespace: old.Namespace, Options: old.Options})
+				f.submit(record.Submit{Namespace: old.Namespace, Options: old.Options})
 				if idle := 12 - len(f.running); c.small[0].Namespace == "" && idle > 4 {
 					t.Fatalf("%d slots are idle", idle)
 				}
@@ -136,84 +140,84 @@ func TestLargeRequirementsDoNotStarve(t *testing.T) {
 // The parts of a divided task, and the tasks that try its inputs again, only need the time for their own inputs.
 func TestDurationFollowsInputs(t *testing.T) {
 	f := newBusyFarm()
-	f.step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Offer: Offer{Amounts: resources.Amounts{CPUs: 1}}})
-	f.step(&OpenJob{ID: "j", Fold: "sum"})
-	r := (&Requirements{Amounts: resources.Amounts{CPUs: 1}, Duration: 10 * second}).ForInputs(5)
-	f.step(&Submit{ID: "j.0", Job: "j", Kind: Run, Inputs: 5, Options: &TaskOptions{Requires: r}})
+	f.step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Offer: record.Offer{Amounts: resources.Amounts{CPUs: 1}}})
+	f.step(&record.OpenJob{ID: "j", Fold: "sum"})
+	r := (&record.Requirements{Amounts: resources.Amounts{CPUs: 1}, Duration: 10 * record.Second}).ForInputs(5)
+	f.step(&record.Submit{ID: "j.0", Job: "j", Kind: record.Run, Inputs: 5, Options: &record.TaskOptions{Requires: r}})
 	want := func(id string, seconds int64) {
 		t.Helper()
-		if got := f.state.Task(id).Requirements().forPlacement().Duration; got != seconds*second {
+		if got := f.state.Task(id).Requirements().ForPlacement().Duration; got != seconds*record.Second {
 			t.Errorf("task %s needs %d ns, want %d s", id, got, seconds)
 		}
 	}
 	want("j.0", 50)
-	f.step(&WorkerOffers{"w", 1, Offer{r.Amounts, f.state.Clock + 40*second}})
-	report := &Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: Failure, Parts: []Part{{ID: "j.0", Span: Span{0, 2}}, {ID: "j.2", Span: Span{2, 3}}}}
+	f.step(&record.WorkerOffers{Worker: "w", Incarnation: 1, Offer: record.Offer{Amounts: r.Amounts, Ends: f.state.Clock + 40*record.Second}})
+	report := &record.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Failure, Parts: []record.Part{{ID: "j.0", Span: record.Span{First: 0, Count: 2}}, {ID: "j.2", Span: record.Span{First: 2, Count: 3}}}}
 	f.step(report)
 	want("j.0", 20)
 	want("j.2", 30)
 	report.Attempt, report.Parts = 2, nil
-	if r := f.step(report); r.Code != OK {
+	if r := f.step(report); r.Code != record.OK {
 		t.Fatalf("the first part does not run: %+v", r)
 	}
-	f.step(&Complete{Task: "j.2", Attempt: 1, Worker: "w", Incarnation: 1, Status: Success, InputsDone: 3})
+	f.step(&record.Complete{Task: "j.2", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, InputsDone: 3})
 	if fold := f.state.Task("j.2/fold"); fold.Requirements() != nil {
 		t.Errorf("the fold requires %+v", fold.Requirements())
 	}
-	f.step(&Complete{Task: "j.2/fold", Attempt: 1, Worker: "w", Incarnation: 1, Epoch: 1, Status: Success})
-	f.step(&SealJob{ID: "j", Inputs: 5})
-	f.step(&Replace{Job: "j", Round: 1, Task: "j.0", Items: []Replacement{{ID: "j.0/0/r1"}}, Last: true})
+	f.step(&record.Complete{Task: "j.2/fold", Attempt: 1, Worker: "w", Incarnation: 1, Epoch: 1, Status: record.Success})
+	f.step(&record.SealJob{ID: "j", Inputs: 5})
+	f.step(&record.Replace{Job: "j", Round: 1, Task: "j.0", Items: []record.Replacement{{ID: "j.0/0/r1"}}, Last: true})
 	want("j.0/0/r1", 10)
 }
 
-func sized(mib int64) *TaskOptions {
-	return &TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{Memory: mib * resources.MiB}}}
+func sized(mib int64) *record.TaskOptions {
+	return &record.TaskOptions{Requires: &record.Requirements{Amounts: resources.Amounts{Memory: mib * resources.MiB}}}
 }
 
 func TestLimitOfRequirements(t *testing.T) {
 	f := newBusyFarm()
-	f.step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-	f.submit(Submit{})
-	for i := range int64(MaxRequirements - 1) {
-		f.state.Step(&Submit{ID: fmt.Sprint("s", i), Kind: Run, Options: sized(1 + i), Delay: second})
+	f.step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	f.submit(record.Submit{})
+	for i := range int64(active.MaxRequirements - 1) {
+		f.state.Step(&record.Submit{ID: fmt.Sprint("s", i), Kind: record.Run, Options: sized(1 + i), Delay: record.Second})
 	}
-	f.step(&Complete{Task: "t1", Attempt: 1, Worker: "w", Incarnation: 1, Status: Success,
-		Submits: []*Submit{{ID: "t1/1", Kind: Run, Options: sized(9001)}, {ID: "t1/2", Kind: Run, Options: sized(9002)}}})
-	if code, _ := f.state.Task("t1").Refusal(); code != Limit {
+	f.step(&record.Complete{Task: "t1", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success,
+		Submits: []*record.Submit{{ID: "t1/1", Kind: record.Run, Options: sized(9001)}, {ID: "t1/2", Kind: record.Run, Options: sized(9002)}}})
+	if code, _ := f.state.Task("t1").Refusal(); code != record.Limit {
 		t.Errorf("a task that submits two new sizes: %q", f.state.Task("t1").Causes)
 	}
 	for _, c := range []struct {
 		mib  int64
-		want Code
-	}{{9001, OK}, {9002, Limit}, {9001, OK}} {
-		if r := f.submit(Submit{Options: sized(c.mib)}); r.Code != c.want {
+		want record.Code
+	}{{9001, record.OK}, {9002, record.Limit}, {9001, record.OK}} {
+		if r := f.submit(record.Submit{Options: sized(c.mib)}); r.Code != c.want {
 			t.Errorf("%d MiB: %+v", c.mib, r)
 		}
 	}
-	f.step(&Cancel{ID: "s0"})
-	if r := f.submit(Submit{Options: sized(9002)}); r.Code != OK {
+	f.step(&record.Cancel{ID: "s0"})
+	if r := f.submit(record.Submit{Options: sized(9002)}); r.Code != record.OK {
 		t.Errorf("after the end of a size: %+v", r)
 	}
 }
 
 func TestLimitOfKeyedRequirements(t *testing.T) {
 	f := newBusyFarm()
-	submit := func(mib int64, key string, want Code) {
+	submit := func(mib int64, key string, want record.Code) {
 		t.Helper()
 		o := sized(mib)
 		o.Key = key
-		if r := f.submit(Submit{Options: o}); r.Code != want {
+		if r := f.submit(record.Submit{Options: o}); r.Code != want {
 			t.Fatalf("%d MiB with the key %q: %+v", mib, key, r)
 		}
 	}
-	for i := range int64(MaxKeyedRequirements) {
-		submit(1+i, "a", OK)
+	for i := range int64(active.MaxKeyedRequirements) {
+		submit(1+i, "a", record.OK)
 	}
-	submit(1, "b", OK)
-	submit(9001, "", OK)
-	submit(9001, "a", Limit)
-	f.step(&Cancel{ID: "t2"})
-	submit(9001, "a", OK)
+	submit(1, "b", record.OK)
+	submit(9001, "", record.OK)
+	submit(9001, "a", record.Limit)
+	f.step(&record.Cancel{ID: "t2"})
+	submit(9001, "a", record.OK)
 }
 
 // BenchmarkRequirements measures the end of one task and the submission of another, each in an entry of its own.
@@ -222,12 +226,12 @@ func BenchmarkRequirements(b *testing.B) {
 	for _, c := range []struct {
 		name        string
 		sizes, keys int
-	}{{"no sizes", 0, 0}, {"1 size", 1, 0}, {"50 sizes", 50, 0}, {"5000 sizes", MaxRequirements, 0},
-		{"1000 keys with 50 sizes", 50, 1000}, {"2 keys with 500 sizes", MaxKeyedRequirements, 2}} {
+	}{{"no sizes", 0, 0}, {"1 size", 1, 0}, {"50 sizes", 50, 0}, {"5000 sizes", active.MaxRequirements, 0},
+		{"1000 keys with 50 sizes", 50, 1000}, {"2 keys with 500 sizes", active.MaxKeyedRequirements, 2}} {
 		b.Run(c.name, func(b *testing.B) {
 			f, random := newBusyFarm(), rand.New(rand.NewPCG(1, 2))
-			next := func() Submit {
-				o := &TaskOptions{}
+			next := func() record.Submit {
+				o := &record.TaskOptions{}
 				if c.sizes > 0 {
 					n := random.IntN(c.sizes)
 					o = sized(int64(1024 + n*15_000/c.sizes))
@@ -236,26 +240,26 @@ func BenchmarkRequirements(b *testing.B) {
 				if c.keys > 0 {
 					o.Key = fmt.Sprint(random.IntN(c.keys))
 				}
-				return Submit{Options: o}
+				return record.Submit{Options: o}
 			}
-			for i := range MaxWorkers {
+			for i := range record.MaxWorkers {
 				offer := resources.Amounts{CPUs: uint32(4 + i%3*2), Memory: int64(16_000+3*i) * resources.MiB}
-				f.step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: offer.CPUs, Offer: Offer{Amounts: offer}})
-				f.state.Worker(fmt.Sprint("w", i)).Average = second
-				f.step(&WorkerSlots{fmt.Sprint("w", i), 1, offer.CPUs})
+				f.step(&record.WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: offer.CPUs, Offer: record.Offer{Amounts: offer}})
+				f.state.Worker(fmt.Sprint("w", i)).Average = record.Second
+				f.step(&record.WorkerSlots{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: offer.CPUs})
 			}
-			for f.state.Queue(DefaultQueue).Waiting < 20 {
+			for f.state.Queue(record.DefaultQueue).Waiting < 20 {
 				f.submit(next())
 			}
-			for i := range MaxLive - len(f.state.tasks.byID) - 1 { // without a round for each, which would take long
+			for i := range record.MaxLive - len(f.state.tasks.ByID) - 1 { // without a round for each, which would take long
 				c := next()
-				c.ID, c.Kind = fmt.Sprint("w", i), Run
+				c.ID, c.Kind = fmt.Sprint("w", i), record.Run
 				f.state.submit(&c, "")
 			}
-			f.step(&Tick{})
+			f.step(&record.Tick{})
 			for b.Loop() {
-				f.endOldest(second)
-				if r := f.submit(next()); r.Code != OK {
+				f.endOldest(record.Second)
+				if r := f.submit(next()); r.Code != record.OK {
 					b.Fatal(r)
 				}
 			}

@@ -1,101 +1,94 @@
 package scheduler
 
+import (
+	"farm/scheduler/internal/access"
+	"farm/scheduler/record"
+)
+
 // This file has the rows of the commands about tasks and queues. rules.go explains the columns.
 
-var submitRules = rules[*Submit]{
-	right:     mayRun[*Submit], // see permitsCall for the role call
+var submitRules = rules[*record.Submit]{
+	right:     mayRun[*record.Submit], // see permitsCall for the role call
 	covers:    (*State).coversSubmit,
 	starts:    (*State).workOfSubmit,
 	lends:     no,
 	adds:      (*State).submitAdds,
 	backlog:   (*State).submitWaits,
-	holds:     admitsItsValues[*Submit],
+	holds:     admitsItsValues[*record.Submit],
 	audit:     (*State).auditSubmit,
-	review:    nothing[*Submit],
-	continues: never[*Submit],
+	review:    nothing[*record.Submit],
+	continues: never[*record.Submit],
 	paused:    (*State).submitInPause,
 }
 
-func (c *Submit) row() row { return submitRules.of(c) }
-
-func (s *State) workOfSubmit(c *Submit) startedWork {
-	return startedWork{options: c.Options, exempt: s.deployments.startsNoOwnCode(c, s.Level)}
+func (s *State) workOfSubmit(c *record.Submit) startedWork {
+	return startedWork{options: c.Options, exempt: s.deployments.StartsNoOwnCode(c, s.Level)}
 }
 
 // submitAdds accepts a repeated client call, because the answer adds nothing.
-func (s *State) submitAdds(c *Submit) bool {
-	if c.Kind == Commit && !commitGrows(c.Body, s.Level) {
+func (s *State) submitAdds(c *record.Submit) bool {
+	if c.Kind == record.Commit && !commitGrows(c.Body, s.Level) {
 		return false
 	}
-	return !s.retention.isRepetition(c, s.Level) && s.namespaces.grows(c)
+	return !s.retention.IsRepetition(c, s.Level) && s.namespaces.Grows(c)
 }
 
-func (s *State) submitWaits(c *Submit) bool { return s.needsMemory(c) && s.addsToBacklog(c) }
+func (s *State) submitWaits(c *record.Submit) bool { return s.needsMemory(c) && s.addsToBacklog(c) }
 
 // submitInPause accepts a repeated client call, because the answer adds nothing.
-func (s *State) submitInPause(c *Submit) pauseRule {
+func (s *State) submitInPause(c *record.Submit) pauseRule {
 	switch {
-	case c.Kind == Drop:
+	case c.Kind == record.Drop:
 		return removesInPause
-	case s.retention.isRepetition(c, s.Level):
+	case s.retention.IsRepetition(c, s.Level):
 		return acceptedInPause
 	}
 	return refusedInPause
 }
 
-var auditedKinds = map[Kind]string{Drop: "remove", Restore: "restore", Fork: "fork"}
-
-func (s *State) auditSubmit(c *Submit) {
-	if verb := auditedKinds[c.Kind]; verb != "" {
-		s.access.audit(s.moment(), userEvents, "namespace."+verb, c.Namespace, "task "+c.ID)
+func (s *State) auditSubmit(c *record.Submit) {
+	if verb := record.AuditedKinds[c.Kind]; verb != "" {
+		s.access.Audit(s.moment(), access.UserEvents, "namespace."+verb, c.Namespace, "task "+c.ID)
 	}
 }
 
-var retryRules = rules[*Retry]{
-	right:     mayRun[*Retry],
+var retryRules = rules[*record.Retry]{
+	right:     mayRun[*record.Retry],
 	covers:    (*State).coversRetry,
 	starts:    (*State).workOfRetry,
 	lends:     yes,
 	adds:      (*State).retryAdds,
 	backlog:   (*State).retryWaits,
-	holds:     admitsItsValues[*Retry],
-	audit:     nothing[*Retry],
-	review:    nothing[*Retry],
-	continues: never[*Retry],
-	paused:    pauseRefuses[*Retry],
+	holds:     admitsItsValues[*record.Retry],
+	audit:     nothing[*record.Retry],
+	review:    nothing[*record.Retry],
+	continues: never[*record.Retry],
+	paused:    pauseRefuses[*record.Retry],
 }
 
-func (c *Retry) row() row { return retryRules.of(c) }
-
-func (s *State) workOfRetry(c *Retry) startedWork {
+func (s *State) workOfRetry(c *record.Retry) startedWork {
 	t := s.Task(c.ID)
 	if t == nil {
 		return startedWork{}
 	}
-	return startedWork{options: t.Options, owner: t.By, exempt: s.deployments.runsNoOwnCode(t.Namespace, t.Job, t.Options, s.Level)}
+	return startedWork{options: t.Options, owner: t.By, exempt: s.deployments.RunsNoOwnCode(t.Namespace, t.Job, t.Options, s.Level)}
 }
 
-func (s *State) retryAdds(c *Retry) bool {
+func (s *State) retryAdds(c *record.Retry) bool {
 	t := s.Task(c.ID)
-	return t != nil && t.State.Final() && t.State != Succeeded
+	return t != nil && t.State.Final() && t.State != record.Succeeded
 }
 
-func (s *State) retryWaits(c *Retry) bool { return s.retryAdds(c) && s.retryAddsToBacklog(c.ID) }
+func (s *State) retryWaits(c *record.Retry) bool { return s.retryAdds(c) && s.retryAddsToBacklog(c.ID) }
 
 // taskCommand is a command that changes one existing task, and starts nothing.
 type taskCommand interface {
-	Command
-	taskID() string
+	record.Command
+	TargetTask() string
 }
 
-func (c *Cancel) taskID() string     { return c.ID }
-func (c *Detach) taskID() string     { return c.ID }
-func (c *Hear) taskID() string       { return c.ID }
-func (c *PurgeTask) taskID() string  { return c.ID }
-func (c *RemoveTask) taskID() string { return c.ID }
-
-func coversItsTask[C taskCommand](s *State, t *Token, c C) Result {
-	return t.CoversTask(s.Task(c.taskID()))
+func coversItsTask[C taskCommand](s *State, t *record.Token, c C) record.Result {
+	return t.CoversTask(s.Task(c.TargetTask()))
 }
 
 var taskRules = rules[taskCommand]{
@@ -112,65 +105,56 @@ var taskRules = rules[taskCommand]{
 	paused:    pauseAccepts[taskCommand],
 }
 
-func (c *Cancel) row() row     { return taskRules.of(c) }
-func (c *Hear) row() row       { return taskRules.of(c) }
-func (c *PurgeTask) row() row  { return taskRules.of(c) }
-func (c *RemoveTask) row() row { return taskRules.of(c) }
-
-var detachRules = rules[*Detach]{
-	right:     func(*Detach) Right { return MayRun | MayCall },
-	covers:    coversItsTask[*Detach],
-	starts:    startsNothing[*Detach],
+var detachRules = rules[*record.Detach]{
+	right:     func(*record.Detach) record.Right { return record.MayRun | record.MayCall },
+	covers:    coversItsTask[*record.Detach],
+	starts:    startsNothing[*record.Detach],
 	lends:     no,
-	adds:      never[*Detach],
-	backlog:   never[*Detach],
-	holds:     holdsNothing[*Detach],
-	audit:     nothing[*Detach],
-	review:    nothing[*Detach],
-	continues: never[*Detach],
-	paused:    pauseAccepts[*Detach],
+	adds:      never[*record.Detach],
+	backlog:   never[*record.Detach],
+	holds:     holdsNothing[*record.Detach],
+	audit:     nothing[*record.Detach],
+	review:    nothing[*record.Detach],
+	continues: never[*record.Detach],
+	paused:    pauseAccepts[*record.Detach],
 }
 
-func (c *Detach) row() row { return detachRules.of(c) }
-
-var keepReceiptRules = rules[*KeepReceipt]{
-	right:     mayRun[*KeepReceipt],
-	covers:    anyPatterns[*KeepReceipt], // each token has its own receipts
-	starts:    startsNothing[*KeepReceipt],
+var keepReceiptRules = rules[*record.KeepReceipt]{
+	right:     mayRun[*record.KeepReceipt],
+	covers:    anyPatterns[*record.KeepReceipt], // each token has its own receipts
+	starts:    startsNothing[*record.KeepReceipt],
 	lends:     no,
-	adds:      never[*KeepReceipt],
-	backlog:   never[*KeepReceipt],
-	holds:     holdsNothing[*KeepReceipt],
-	audit:     nothing[*KeepReceipt],
-	review:    nothing[*KeepReceipt],
-	continues: never[*KeepReceipt],
-	paused:    pauseAccepts[*KeepReceipt],
+	adds:      never[*record.KeepReceipt],
+	backlog:   never[*record.KeepReceipt],
+	holds:     holdsNothing[*record.KeepReceipt],
+	audit:     nothing[*record.KeepReceipt],
+	review:    nothing[*record.KeepReceipt],
+	continues: never[*record.KeepReceipt],
+	paused:    pauseAccepts[*record.KeepReceipt],
 }
 
-func (c *KeepReceipt) row() row { return keepReceiptRules.of(c) }
-
-var setQueueRules = rules[*SetQueue]{
-	right:     func(*SetQueue) Right { return MayConfigure },
+var setQueueRules = rules[*record.SetQueue]{
+	right:     func(*record.SetQueue) record.Right { return record.MayConfigure },
 	covers:    (*State).coversSetQueue,
-	starts:    startsNothing[*SetQueue],
+	starts:    startsNothing[*record.SetQueue],
 	lends:     no,
-	adds:      never[*SetQueue],
-	backlog:   never[*SetQueue],
-	holds:     holdsNothing[*SetQueue],
+	adds:      never[*record.SetQueue],
+	backlog:   never[*record.SetQueue],
+	holds:     holdsNothing[*record.SetQueue],
 	audit:     (*State).auditSetQueue,
 	review:    (*State).reviewQueue,
-	continues: never[*SetQueue],
-	paused:    pauseAccepts[*SetQueue],
+	continues: never[*record.SetQueue],
+	paused:    pauseAccepts[*record.SetQueue],
 }
 
-func (c *SetQueue) row() row { return setQueueRules.of(c) }
-
-func (*State) coversSetQueue(t *Token, c *SetQueue) Result { return t.CoversQueue(c.Name) }
-
-func (s *State) auditSetQueue(c *SetQueue) {
-	s.access.audit(s.moment(), userEvents, "queue.set", c.Name, c.describe())
+func (*State) coversSetQueue(t *record.Token, c *record.SetQueue) record.Result {
+	return t.CoversQueue(c.Name)
 }
 
-func (s *State) reviewQueue(c *SetQueue) {
-	s.reviewClaims(func(t *TaskRecord) bool { return t.Options.queue() == c.Name })
+func (s *State) auditSetQueue(c *record.SetQueue) {
+	s.access.Audit(s.moment(), access.UserEvents, "queue.set", c.Name, c.Describe())
+}
+
+func (s *State) reviewQueue(c *record.SetQueue) {
+	s.reviewClaims(func(t *record.Task) bool { return t.Options.QueueName() == c.Name })
 }

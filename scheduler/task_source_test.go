@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"farm/internal/work/source"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 const panicked = "call: panic"
@@ -15,9 +17,9 @@ func acrossLevels(t *testing.T, test func(s *bank, upgrade func() (isNew bool)))
 	for name, levels := range map[string][2]uint64{"old": {8, 8}, "upgraded": {8, 9}, "new": {9, 9}} {
 		t.Run(name, func(t *testing.T) {
 			s := newBank(t)
-			s.state.Step(&RaiseLevel{levels[0]})
+			s.state.Step(&record.RaiseLevel{Level: levels[0]})
 			test(s, func() bool {
-				s.state.Step(&RaiseLevel{levels[1]})
+				s.state.Step(&record.RaiseLevel{Level: levels[1]})
 				return s.state.Level == 9
 			})
 		})
@@ -38,11 +40,11 @@ func TestSourceIsNoSpellingOfAnID(t *testing.T) {
 			want = source.Unheard
 		}
 		for _, id := range ids {
-			s.want(OK, s.web, payment(id))
+			s.want(record.OK, s.web, payment(id))
 		}
 		upgrade()
 		for _, id := range ids {
-			s.report(id, Complete{Status: Failure, Cause: declined})
+			s.report(id, record.Complete{Status: record.Failure, Cause: declined})
 			wantHearing(s, id, want)
 		}
 	})
@@ -50,47 +52,47 @@ func TestSourceIsNoSpellingOfAnID(t *testing.T) {
 
 func TestHearingAfterTheFailure(t *testing.T) {
 	s := newBank(t)
-	s.state.Step(&RaiseLevel{recordedSources})
+	s.state.Step(&record.RaiseLevel{Level: since.RecordedSources})
 	for _, id := range []string{"read", "repaired"} {
-		s.want(OK, s.admin, &Submit{ID: id, Namespace: "log", Kind: Run})
-		s.want(Duplicate, s.admin, &Hear{id, s.state.Order})
-		s.report(id, Complete{Status: Failure, Cause: panicked})
+		s.want(record.OK, s.admin, &record.Submit{ID: id, Namespace: "log", Kind: record.Run})
+		s.want(record.Duplicate, s.admin, &record.Hear{ID: id, Order: s.state.Order})
+		s.report(id, record.Complete{Status: record.Failure, Cause: panicked})
 	}
-	s.want(Duplicate, s.admin, &Hear{"read", s.state.Task("read").Order + 1})
-	s.want(Denied, s.web, &Hear{"read", s.state.Task("read").Order})
-	s.want(OK, s.admin, &Hear{"read", s.state.Task("read").Order})
-	s.want(OK, s.admin, &Retry{ID: "repaired", Request: "1"})
-	s.report("repaired", Complete{Status: Failure, Cause: panicked})
+	s.want(record.Duplicate, s.admin, &record.Hear{ID: "read", Order: s.state.Task("read").Order + 1})
+	s.want(record.Denied, s.web, &record.Hear{ID: "read", Order: s.state.Task("read").Order})
+	s.want(record.OK, s.admin, &record.Hear{ID: "read", Order: s.state.Task("read").Order})
+	s.want(record.OK, s.admin, &record.Retry{ID: "repaired", Request: "1"})
+	s.report("repaired", record.Complete{Status: record.Failure, Cause: panicked})
 	wantHearing(s, "repaired", source.Unheard)
-	s.want(OK, s.admin, &Hear{"repaired", s.state.Task("repaired").Order})
+	s.want(record.OK, s.admin, &record.Hear{ID: "repaired", Order: s.state.Task("repaired").Order})
 	wantHearing(s, "read", source.Unconfirmed)
 	wantHearing(s, "repaired", source.Unconfirmed)
 }
 
 func TestRetryKeepsTheStartOfAnObjectsTimer(t *testing.T) {
 	acrossLevels(t, func(s *bank, upgrade func() bool) {
-		s.order(func(c *Complete) {
-			c.setTimer("o/2", "acct-1", "fee")
+		s.order(func(c *record.Complete) {
+			setTimer(c, "o/2", "acct-1", "fee")
 			c.Submits = append(c.Submits, timer("o/3", "acct-3"))
 		})
-		s.want(OK, s.admin, timer("client", "acct-4"))
+		s.want(record.OK, s.admin, timer("client", "acct-4"))
 		ids, due := []string{"o/2", "o/3", "client"}, s.state.Task("client").NotBefore
 		for _, id := range ids {
-			s.want(OK, s.admin, &Cancel{id})
+			s.want(record.OK, s.admin, &record.Cancel{ID: id})
 		}
 		isNew := upgrade()
 		for _, id := range ids {
-			s.want(OK, s.admin, &Retry{ID: id})
+			s.want(record.OK, s.admin, &record.Retry{ID: id})
 		}
 		s.state.Advance(due - 1)
 		for _, id := range ids {
-			if sleeps := s.state.Task(id).State == Queued; sleeps != (isNew && id != "client") {
+			if sleeps := s.state.Task(id).State == record.Queued; sleeps != (isNew && id != "client") {
 				s.t.Errorf("task %s is %v just before its time", id, s.state.Task(id).State)
 			}
 		}
 		s.state.Advance(due)
 		for _, id := range ids {
-			s.wantState(id, Running)
+			s.wantState(id, record.Running)
 		}
 	})
 }
@@ -100,7 +102,7 @@ func TestWantedFailuresStay(t *testing.T) {
 		wantKept := func(want bool) {
 			s.t.Helper()
 			for range 3 {
-				s.state.Advance(s.state.Clock + Retention)
+				s.state.Advance(s.state.Clock + record.Retention)
 				s.state = mustLoad(s.state.settled())
 			}
 			for _, id := range []string{"o/1", "o/1r", "o/2"} {
@@ -109,39 +111,39 @@ func TestWantedFailuresStay(t *testing.T) {
 				}
 			}
 		}
-		s.order(func(c *Complete) { c.setTimer("o/2", "acct-1", "fee").Options.Keep = second })
-		s.report("o/1", Complete{Status: Success})
-		s.report("o/1r", Complete{Status: Failure, Cause: panicked})
+		s.order(func(c *record.Complete) { setTimer(c, "o/2", "acct-1", "fee").Options.Keep = record.Second })
+		s.report("o/1", record.Complete{Status: record.Success})
+		s.report("o/1r", record.Complete{Status: record.Failure, Cause: panicked})
 		s.state.Advance(s.state.Task("o/2").NotBefore)
-		s.report("o/2", Complete{Status: Failure, Cause: declined})
+		s.report("o/2", record.Complete{Status: record.Failure, Cause: declined})
 		wantKept(upgrade())
-		s.want(OK, s.admin, &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
+		s.want(record.OK, s.admin, &record.Submit{ID: "drop", Namespace: "acct-1", Kind: record.Drop})
 		wantKept(false)
 	})
 }
 
 func TestRemarksNameRequests(t *testing.T) {
-	change := Delta{Put: []Item{{Key: "state", Value: []byte("x")}}}
+	change := record.Delta{Put: []record.Item{{Key: "state", Value: []byte("x")}}}
 	for _, c := range []struct {
-		task    Submit
+		task    record.Submit
 		replied bool
 		want    string
 	}{
-		{Submit{Namespace: "acct-1", Kind: Drop}, false, "ends only the replies to its 1 open request: o/1 (for A.Tick)"},
-		{Submit{Namespace: "acct-1", Kind: Drop, Body: []byte{1}}, false, "ends only the replies"},
-		{Submit{Namespace: "acct-9", Kind: Fork, Body: ForkBody("acct-1")}, false, "acct-9 gets no replies, but acct-1 has 1 open request"},
-		{Submit{Namespace: "acct-1", Kind: Restore, Body: RestoreBody(1)}, false, "still gets the replies to 1 open request"},
-		{Submit{Namespace: "acct-1", Kind: Restore, Body: RestoreBody(1)}, true, "undoes the reply to request o/1"},
+		{record.Submit{Namespace: "acct-1", Kind: record.Drop}, false, "ends only the replies to its 1 open request: o/1 (for A.Tick)"},
+		{record.Submit{Namespace: "acct-1", Kind: record.Drop, Body: []byte{1}}, false, "ends only the replies"},
+		{record.Submit{Namespace: "acct-9", Kind: record.Fork, Body: record.ForkBody("acct-1")}, false, "acct-9 gets no replies, but acct-1 has 1 open request"},
+		{record.Submit{Namespace: "acct-1", Kind: record.Restore, Body: record.RestoreBody(1)}, false, "still gets the replies to 1 open request"},
+		{record.Submit{Namespace: "acct-1", Kind: record.Restore, Body: record.RestoreBody(1)}, true, "undoes the reply to request o/1"},
 	} {
 		acrossLevels(t, func(s *bank, upgrade func() bool) {
-			s.order(func(c *Complete) { c.Delta = change })
+			s.order(func(c *record.Complete) { c.Delta = change })
 			if c.replied {
-				s.report("o/1", Complete{Status: Success})
-				s.report("o/1r", Complete{Status: Success, Delta: change})
+				s.report("o/1", record.Complete{Status: record.Success})
+				s.report("o/1r", record.Complete{Status: record.Success, Delta: change})
 			}
 			isNew := upgrade()
 			c.task.ID = "x"
-			s.want(OK, s.admin, &c.task)
+			s.want(record.OK, s.admin, &c.task)
 			if got := s.state.Task("x").TimerRemark(); strings.Contains(got, c.want) != isNew {
 				s.t.Errorf("the remark is %q; only level 9 must say %q", got, c.want)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/testutil/tier"
+	"farm/scheduler/record"
 )
 
 // tieModel plays methods and an operator. It knows from their acts alone which timers and replies may run.
@@ -52,7 +53,7 @@ func (m *tieModel) both(change func(*State)) {
 	change(m.s)
 	change(m.twin.state)
 	for _, e := range m.s.effects {
-		removes := e.Kind == TaskEnded && e.Task.Kind != Run && e.Task.State == Succeeded
+		removes := e.Kind == record.TaskEnded && e.Task.Kind != record.Run && e.Task.State == record.Succeeded
 		if removes {
 			m.end(e.Task.Namespaces()[0], "")
 			m.seen[fmt.Sprint("removal of kind ", e.Task.Kind)]++
@@ -64,9 +65,9 @@ func (m *tieModel) both(change func(*State)) {
 	m.check()
 }
 
-func (m *tieModel) apply(c Command) (r Result) {
+func (m *tieModel) apply(c record.Command) (r record.Result) {
 	m.both(func(s *State) {
-		decoded, err := DecodeCommand(wire.NewReader(c.AppendTo(nil)))
+		decoded, err := record.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -76,7 +77,7 @@ func (m *tieModel) apply(c Command) (r Result) {
 }
 
 func (m *tieModel) check() {
-	for _, t := range m.s.runningWhere(func(*TaskRecord) bool { return true }) {
+	for _, t := range m.s.runningWhere(func(*record.Task) bool { return true }) {
 		switch x := m.tied[t.ID]; {
 		case m.ended[t.ID]:
 			m.t.Fatalf("the request %s runs after its reply", t.ID)
@@ -96,7 +97,7 @@ func (m *tieModel) checkRequest(id string) {
 		m.t.Fatalf("the outcome of %s has changed", id)
 	case request == nil:
 		m.seen["reply to a removed request"]++
-	case !request.State.Final(), request.parked():
+	case !request.State.Final(), request.Parked():
 		m.t.Fatalf("the reply runs, but %s is %v: %q", id, request.State, request.Causes)
 	default:
 		m.ended[id] = true
@@ -106,22 +107,22 @@ func (m *tieModel) checkRequest(id string) {
 }
 
 // success returns the successful report of a random running task, or nil.
-func (m *tieModel) success() (*TaskRecord, *Complete) {
-	running := m.s.runningWhere(func(t *TaskRecord) bool { return m.s.Head(t.Namespace) == t })
+func (m *tieModel) success() (*record.Task, *record.Complete) {
+	running := m.s.runningWhere(func(t *record.Task) bool { return m.s.Head(t.Namespace) == t })
 	if len(running) == 0 {
 		return nil, nil
 	}
 	t := running[m.rnd.IntN(len(running))]
-	return t, &Complete{Task: t.ID, Attempt: t.Attempt, Worker: "n1", Incarnation: 1, Epoch: t.Epoch, Status: Success,
-		BaseVersion: m.s.namespaces.get(t.Namespace).Version}
+	return t, &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "n1", Incarnation: 1, Epoch: t.Epoch, Status: record.Success,
+		BaseVersion: m.s.namespaces.Get(t.Namespace).Version}
 }
 
-func (m *tieModel) report(c *Complete) {
-	if x := m.tied[c.Task]; x != nil && c.Status == Success {
+func (m *tieModel) report(c *record.Complete) {
+	if x := m.tied[c.Task]; x != nil && c.Status == record.Success {
 		x.wanted = false
 	}
 	m.apply(c)
-	if t := m.s.Task(c.Task); c.Status == Success && t.State != Succeeded {
+	if t := m.s.Task(c.Task); c.Status == record.Success && t.State != record.Succeeded {
 		m.t.Fatalf("task %s is %v: %q", t.ID, t.State, t.Causes)
 	}
 }
@@ -132,9 +133,9 @@ func (m *tieModel) runMethod() {
 	case t == nil:
 		return
 	case t.Cancelling && m.one(2):
-		c.Status = Stopped
+		c.Status = record.Stopped
 	case m.one(3):
-		c.Status, c.Cause = Failure, []string{declined, "call: panic"}[m.rnd.IntN(2)]
+		c.Status, c.Cause = record.Failure, []string{declined, "call: panic"}[m.rnd.IntN(2)]
 	default:
 		for range []int{0, 0, 0, 1, 1, 2}[m.rnd.IntN(6)] {
 			m.send(t, c)
@@ -146,37 +147,37 @@ func (m *tieModel) runMethod() {
 		if c.Removes {
 			m.end(t.Namespace, "")
 		} else {
-			c.Delta.Put = []Item{{Key: "last", Value: []byte(t.ID)}}
+			c.Delta.Put = []record.Item{{Key: "last", Value: []byte(t.ID)}}
 		}
 	}
 	reply := m.tied[t.ID+"r"]
-	isUnheard := reply != nil && !reply.wanted && c.Status == Failure
+	isUnheard := reply != nil && !reply.wanted && c.Status == record.Failure
 	m.report(c)
-	if isUnheard && !t.parked() {
+	if isUnheard && !t.Parked() {
 		m.t.Fatalf("nobody hears the error of %s", t.ID)
 	}
 }
 
-func (m *tieModel) send(t *TaskRecord, c *Complete) {
+func (m *tieModel) send(t *record.Task, c *record.Complete) {
 	root, _, _ := strings.Cut(t.ID, "/")
 	id, name := m.newID(root+"/"), fmt.Sprint("timer", m.rnd.IntN(2))
 	switch m.rnd.IntN(6) {
 	case 0:
 		m.end(t.Namespace, name)
-		c.Timers = append(c.Timers, TimerChange{Name: name})
+		c.Timers = append(c.Timers, record.TimerChange{Name: name})
 	case 1, 2:
 		m.end(t.Namespace, name)
-		c.setTimer(id, t.Namespace, name).Delay = m.rnd.Int64N(3) * second
+		setTimer(c, id, t.Namespace, name).Delay = m.rnd.Int64N(3) * record.Second
 		m.tied[id] = &modelTie{namespace: t.Namespace, name: name, wanted: true}
 	default:
-		c.ask(id, t.Namespace, m.namespace()).Options.Within = m.rnd.Int64N(2) * 5 * second
+		ask(c, id, t.Namespace, m.namespace()).Options.Within = m.rnd.Int64N(2) * 5 * record.Second
 		m.tied[id+"r"] = &modelTie{namespace: t.Namespace, request: id, wanted: true}
 		m.ids = append(m.ids, id+"r")
 	}
 }
 
 func (m *tieModel) step() {
-	passed, starves := m.rnd.Int64N(second), m.one(3)
+	passed, starves := m.rnd.Int64N(record.Second), m.one(3)
 	m.both(func(s *State) {
 		s.Advance(s.Clock + passed)
 		if starves {
@@ -188,21 +189,21 @@ func (m *tieModel) step() {
 	case k < 5:
 		m.apply(methodCall(m.newID("c"), m.namespace(), "A.Pay", ""))
 	case k < 6:
-		m.apply(&Submit{ID: m.newID("drop"), Namespace: m.namespace(), Kind: Drop})
+		m.apply(&record.Submit{ID: m.newID("drop"), Namespace: m.namespace(), Kind: record.Drop})
 	case k < 7:
-		m.apply((&Access{Writes: []Write{{Namespace: m.namespace(), Drop: true}}}).CommitTask(m.newID("commit")))
+		m.apply((&record.Access{Writes: []record.Write{{Namespace: m.namespace(), Drop: true}}}).CommitTask(m.newID("commit")))
 	case k < 10:
-		m.apply(&Cancel{ID: id})
+		m.apply(&record.Cancel{ID: id})
 	case k < 18:
-		m.apply(&Retry{ID: id})
+		m.apply(&record.Retry{ID: id})
 	case k < 22:
-		if m.apply(&PurgeTask{ID: id}).Code == OK && m.tied[id] != nil {
+		if m.apply(&record.PurgeTask{ID: id}).Code == record.OK && m.tied[id] != nil {
 			m.tied[id].wanted = false
 		}
 	default:
 		m.runMethod()
 	}
-	if len(m.s.pending.cancelled.list) > 0 {
+	if len(m.s.pending.Cancelled.List) > 0 {
 		m.seen["removal in portions"]++
 	}
 	if m.one(10) {
@@ -216,9 +217,9 @@ func (m *tieModel) step() {
 // repair retries everything, and lets each attempt succeed. Then each wanted timer and reply must have run.
 func (m *tieModel) repair() {
 	for range 4 {
-		m.both(func(s *State) { s.Advance(s.Clock + 3*second) })
+		m.both(func(s *State) { s.Advance(s.Clock + 3*record.Second) })
 		for _, id := range m.ids {
-			m.apply(&Retry{ID: id})
+			m.apply(&record.Retry{ID: id})
 		}
 		for t, c := m.success(); t != nil; t, c = m.success() {
 			m.report(c)

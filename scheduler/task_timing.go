@@ -1,218 +1,307 @@
 package scheduler
 
 import (
-	"math"
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
-	"farm/internal/base/wire"
+	"farm/internal/work/source"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
-
-// Timing contains the options of a task for times and dependencies. Times are unix nanoseconds,
-// durations are nanoseconds, and 0 means that the option is not set. In commands, times are
-// calendar times; in the state they are log times.
-type Timing struct {
-	// Backoff is the wait before the first retry. It doubles with each retry, up to BackoffMax.
-	// See task_backoff.go.
-	Backoff, BackoffMax int64
-	// Deadline is the time at which the task fails unless it is final. Within is a relative
-	// deadline. It counts from the submission or from a retry, and sets Deadline. See
-	// task_deadline.go.
-	Deadline, Within int64
-	// At is the time before which the task does not start. The state keeps it only while a
-	// correction of the calendar can move it, and NotBefore is then equal to it.
-	At int64
-	// Keep is the retention period of the finished task. The default is Retention.
-	Keep int64
-	// After contains the IDs of the tasks on which this one depends. AfterWhen is the condition
-	// on them.
-	After     []string
-	AfterWhen When
-
-	// The fields below are part of the state. Commands do not have them.
-
-	cutShort  cutShort // beside AfterWhen, so that the options take less memory
-	needed    uint32   // seconds, see task_needed.go
-	endStates string   // a byte with the state of each task in After when it ended, see task_dependency.go
-	retryID   *string  // ID of the last client call that retried the task, or nil; a pointer takes less memory
-	resent    int64    // time from TaskRecord.Started until the worker received the attempt, if it was sent again
-}
-
-// Tags of the options in Timing. They must differ from the other tags of Options.
-const (
-	optBackoff  = 20
-	optDeadline = 21
-	optWithin   = 22
-	optAt       = 23
-	optKeep     = 24
-	optAfter    = 25
-	optEnded    = 30
-	optRetryID  = 31
-	optCutShort = 32
-	optResent   = 33
-	optNeeded   = 34
-)
-
-// Limits of times.
-const (
-	MaxAhead   = 366 * 24 * 3600 * second // of an expected duration, and the horizon below the level distantTimes
-	maxHorizon = 100 * MaxAhead           // from now to a start time or deadline
-	MaxBackoff = 24 * 3600 * second
-	MinKeep    = second
-	MaxKeep    = 90 * 24 * 3600 * second
-)
-
-// horizon returns the longest time from now to a start time or deadline. Times end in the year
-// 2262, so the horizon stays a year before that, and no sum overflows into the past.
-func (at moment) horizon() int64 {
-	if at.level < distantTimes {
-		return MaxAhead
-	}
-	left := math.MaxInt64 - MaxAhead - max(at.now, at.today)
-	return min(max(left, 0), maxHorizon)
-}
-
-// retriedBy reports whether a client call is the last one that has retried the task.
-func (o *Timing) retriedBy(retryID string) bool { return o.retryID != nil && *o.retryID == retryID }
-
-// none reports whether no option is set.
-func (o *Timing) none() bool {
-	return o.Backoff == 0 && o.BackoffMax == 0 && o.Deadline == 0 && o.Within == 0 && o.At == 0 && o.Keep == 0 &&
-		len(o.After) == 0 && o.endStates == "" && o.retryID == nil && o.cutShort.all == 0 && o.resent == 0
-}
-
-func (o *Timing) write(w *optionWriter) {
-	whole := func(tag uint64, v int64) {
-		if v != 0 {
-			w.put(tag, wire.AppendInt(w.scratch[:0], v))
-		}
-	}
-	if o.Backoff != 0 || o.BackoffMax != 0 {
-		w.put(optBackoff, wire.AppendInt(wire.AppendInt(w.scratch[:0], o.Backoff), o.BackoffMax))
-	}
-	whole(optDeadline, o.Deadline)
-	whole(optWithin, o.Within)
-	whole(optAt, o.At)
-	whole(optKeep, o.Keep)
-	if len(o.After) > 0 {
-		w.put(optAfter, appendStrings(append(w.scratch[:0], byte(o.AfterWhen)), o.After))
-	}
-	if o.endStates != "" {
-		w.put(optEnded, append(w.scratch[:0], o.endStates...))
-	}
-	if o.retryID != nil {
-		w.put(optRetryID, append(w.scratch[:0], *o.retryID...))
-	}
-	if o.cutShort.all > 0 {
-		w.put(optCutShort, append(w.scratch[:0], o.cutShort.all, o.cutShort.inVain))
-	}
-	whole(optResent, o.resent)
-	if o.needed > 0 {
-		w.put(optNeeded, wire.AppendBool(wire.AppendUint(w.scratch[:0], uint64(o.needed)), o.cutShort.insists))
-	}
-}
-
-// set decodes the option with a tag. It returns false if the option is not in Timing.
-func (o *Timing) set(tag uint64, r *wire.Reader) bool {
-	switch tag {
-	case optBackoff:
-		o.Backoff, o.BackoffMax = r.Int(), r.Int()
-	case optDeadline:
-		o.Deadline = r.Int()
-	case optWithin:
-		o.Within = r.Int()
-	case optAt:
-		o.At = r.Int()
-	case optKeep:
-		o.Keep = r.Int()
-	case optAfter:
-		o.AfterWhen, o.After = When(r.Byte()), readStrings(r)
-	case optEnded:
-		o.endStates = string(r.Fixed(len(r.Rest())))
-	case optRetryID:
-		o.retryID = new(string(r.Fixed(len(r.Rest()))))
-	case optCutShort:
-		o.cutShort.all, o.cutShort.inVain = r.Byte(), r.Byte()
-	case optNeeded:
-		o.needed, o.cutShort.insists = uint32(r.Uint()), r.Bool()
-	case optResent:
-		o.resent = r.Int()
-	default:
-		return false
-	}
-	return true
-}
-
-// clone copies the options of a command.
-func (o *Timing) clone() Timing {
-	c := *o
-	c.After, c.cutShort, c.resent = slices.Clone(o.After), cutShort{}, 0
-	c.needed = 0
-	return c
-}
-
-// allowed checks the options of a client without the state.
-func (o *Timing) allowed(horizon int64) Result {
-	switch {
-	case o.Backoff < 0 || o.BackoffMax < o.Backoff || o.BackoffMax > MaxBackoff:
-		return refuse(Invalid, "the backoff of a task is out of range: at most %d hours, the longest wait no shorter than the first", MaxBackoff/second/3600)
-	case o.Deadline < 0 || o.Within < 0 || o.Within > horizon:
-		return refuse(Invalid, "the deadline of a task is out of range: at most %d days ahead", horizon/second/24/3600)
-	case o.At < 0:
-		return refuse(Invalid, "the time at which a task is to start is out of range")
-	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
-		return refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/second, MaxKeep/second/24/3600)
-	case o.endStates != "" || o.retryID != nil || o.resent != 0, o.cutShort != cutShort{} || o.needed != 0:
-		return refuse(Invalid, "the task comes with options that are not its client's")
-	}
-	return o.checkAfter()
-}
 
 // timesAllowed checks the times and dependencies of a submission against the state.
-func (s *State) timesAllowed(c *Submit, b *batch) Result {
+func (s *State) timesAllowed(c *record.Submit, b *batch) record.Result {
 	if c.Options == nil {
-		return Result{Code: OK}
+		return record.Result{Code: record.OK}
 	}
 	o := &c.Options.Timing
-	horizon := s.moment().horizon()
+	horizon := s.moment().Horizon()
 	switch most := s.Today() + horizon; {
 	case o.Deadline > most:
-		return refuse(Invalid, "the deadline of the task is more than %d days ahead", horizon/second/24/3600)
+		return record.Refuse(record.Invalid, "the deadline of the task is more than %d days ahead", horizon/record.Second/24/3600)
 	case o.At > most:
-		return refuse(Invalid, "the time at which the task is to start is more than %d days ahead", horizon/second/24/3600)
+		return record.Refuse(record.Invalid, "the time at which the task is to start is more than %d days ahead", horizon/record.Second/24/3600)
 	}
 	return s.afterAllowed(c.ID, o, b)
 }
 
 // setTimes computes the log times of a submitted task.
-func (t *TaskRecord) setTimes(tasks taskTable, at moment) {
+func setTimes(t *record.Task, tasks active.TaskTable, at record.Moment) {
 	o := t.Options
 	if o == nil {
 		return
 	}
 	if start := o.At; start > 0 {
 		o.At = 0
-		start = at.logTime(start)
-		if start > at.now && start > t.NotBefore {
+		start = at.LogTime(start)
+		if start > at.Now && start > t.NotBefore {
 			t.NotBefore = start
-			if at.level >= Calendar {
+			if at.Level >= since.Calendar {
 				o.At = start
 			}
 		}
 	}
 	if o.Deadline > 0 {
-		o.Deadline = at.logTime(o.Deadline)
+		o.Deadline = at.LogTime(o.Deadline)
 	}
-	t.setDeadline(at.now)
-	t.recordEndStates(tasks)
+	t.SetDeadline(at.Now)
+	recordEndStates(t, tasks)
 }
 
-// timing returns the Timing of a task. The caller must not change it, because tasks without
-// options share one.
-func (t *TaskRecord) timing() *Timing {
-	if t.Options == nil {
-		return &noTiming
+// due returns the log time up to which delays have ended: a task waits for its time exactly if its NotBefore is later. It is behind
+// the clock while more tasks are due than one entry can start.
+func (s *State) due() int64 { return s.Clock - s.pending.Lag }
+
+// startDelayed queues the delayed tasks whose time has come, or a portion of them.
+func (s *State) startDelayed() {
+	if s.pending.Redating.By != 0 { // the heap has times of two calendars
+		return
 	}
-	return &t.Options.Timing
+	if limit := int(s.memory.Portion()); s.Level < since.Portions || s.delayed.DueBytes(0, s.Clock, limit) <= limit {
+		s.pending.Lag = 0
+	}
+	for t := s.delayed.First(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.First() {
+		if s.pending.Lag > 0 {
+			if !s.mayDo(record.Starting) {
+				return
+			}
+			// Other tasks can have the same time. One nanosecond tells the records of the started ones from theirs.
+			t.NotBefore--
+			s.pending.Lag = s.Clock - t.NotBefore
+			s.touch(t)
+			s.entry.Spend(record.Starting, t)
+		}
+		s.DueTask = t.ID
+		s.endDelay(t)
+		s.DueTask = ""
+	}
+	s.pending.Lag, s.delayed.ByLine = 0, nil
 }
 
-var noTiming Timing // never changed
+// endDelay queues a delayed task whose time has come.
+func (s *State) endDelay(t *record.Task) {
+	s.delayed.Remove(t)
+	if t.Blocked() {
+		s.blocked.Remove(t)
+		s.touch(t)
+	}
+	first := t.Attempt == 0
+	if n := s.namespaces.Get(t.Home()); n != nil && first {
+		n.Delayed--
+	}
+	switch {
+	case s.isOverdue(t): // it fails before a worker gets it
+		s.failAtDeadline(t)
+	case first: // it gets its position in the namespace now
+		s.renew(t)
+		s.touch(t)
+		s.arrive(t)
+	default: // a retry keeps its position
+		s.enqueueAgain(t)
+	}
+}
+
+// A task fails if it is not final at its deadline. Step revokes it if it is running, and
+// refuses a later report.
+
+// isOverdue reports whether the deadline of a live task has passed. That never counts in a pause.
+func (s *State) isOverdue(t *record.Task) bool {
+	if s.pause.on {
+		return false
+	}
+	if t.HasDateDeadline() && s.pending.Redating.Contains(t) {
+		return t.Deadline()+s.pending.Redating.By <= s.Clock
+	}
+	return t.Deadline() > 0 && t.Deadline() <= s.Clock
+}
+
+// failOverdue fails the tasks whose deadline has passed, or a portion of them and all that run. It starts with the newest one,
+// because the end of a task can start the next one in its namespace.
+func (s *State) failOverdue() {
+	var late []*record.Task
+	leavesSome := s.pending.Redating.By != 0 // the heap has times of two calendars
+	for t := s.deadlines.First(); !leavesSome && t != nil && t.Deadline() <= s.Clock; t = s.deadlines.First() {
+		s.deadlines.Remove(t)
+		late = append(late, t)
+		s.entry.Spend(record.Expiring, t)
+		leavesSome = !s.mayDo(record.Expiring)
+	}
+	if leavesSome {
+		late = append(late, s.runningWhere(s.isOverdue)...)
+	}
+	slices.SortFunc(late, func(a, b *record.Task) int { return cmp.Compare(b.Order, a.Order) })
+	for _, t := range late {
+		if !t.State.Final() { // the end of another task can have ended this one
+			s.DueTask = t.ID
+			s.failAtDeadline(t)
+			s.DueTask = ""
+		}
+	}
+}
+
+func (s *State) failAtDeadline(t *record.Task) {
+	was := "it waited"
+	if t.State == record.Running {
+		was = "it ran"
+		s.revokeWithSuccessors(t)
+	}
+	if s.endIfCancelling(t) {
+		return
+	}
+	s.fail(t, source.Expired, "its deadline came while "+was)
+}
+
+// revokeWithSuccessors revokes a running task and the later tasks of its namespace that build
+// on it.
+func (s *State) revokeWithSuccessors(t *record.Task) {
+	n := s.namespaces.Get(t.Home())
+	switch {
+	case n == nil:
+		s.revoke(t)
+	case n.Tasks[0] == t:
+		s.revokeNamespace(n)
+	default:
+		for t.State == record.Running {
+			s.revoke(n.Tasks[n.Running-1])
+		}
+	}
+}
+
+// A task can depend on others. It is in no queue until its condition holds, and then it is
+// queued behind all others. The task stores the final state of each task on which it depends,
+// at the moment when that task ends. A later retry of that task therefore does not count again.
+// If the condition can no longer hold, the dependent task fails.
+
+func endState(t *record.Task) byte {
+	switch t.State {
+	case record.Succeeded:
+		return record.HasSucceeded
+	case record.Failed:
+		return record.HasFailed
+	case record.Cancelled:
+		return record.WasCancelled
+	}
+	return record.StillLive
+}
+
+// afterAllowed checks that the tasks on which task id depends exist, or come before it in the
+// batch. This order makes cycles impossible.
+func (s *State) afterAllowed(id string, o *record.Timing, b *batch) record.Result {
+	for _, x := range o.After {
+		switch {
+		case x == id:
+			return record.Refuse(record.Invalid, "task %s would wait for itself: a cycle", id)
+		case s.tasks.ByID[x] == nil && s.rec.Get("t/"+x) == nil && !b.has(x):
+			return record.Refuse(record.NotFound, "there is no task %s to wait for", x)
+		case len(s.dependencies.Waiting[x])+b.waitingFor(x) >= record.MaxDependents:
+			return record.Crowded("%d tasks wait for task %s, which is the limit", record.MaxDependents, x)
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+// recordEndStates stores the current states of the tasks on which t depends. A removed task keeps
+// its stored state, unless it was not final then.
+func recordEndStates(t *record.Task, tasks active.TaskTable) {
+	o := t.Options
+	if o == nil || len(o.After) == 0 {
+		return
+	}
+	ended := make([]byte, len(o.After))
+	copy(ended, o.EndStates)
+	for i, id := range o.After {
+		if x := tasks.Find(id); x != nil {
+			ended[i] = endState(x)
+		} else if ended[i] == record.StillLive {
+			ended[i] = record.IsGone
+		}
+	}
+	o.EndStates = string(ended)
+}
+
+// mustWait evaluates the condition of a task. If the condition is open, the task starts to
+// wait. If it can no longer hold, the task fails. mustWait returns false if the task can be
+// queued.
+func (s *State) mustWait(t *record.Task) bool {
+	o := t.Timing()
+	switch o.Evaluate() {
+	case record.ConditionHolds:
+		return false
+	case record.ConditionOpen:
+		s.startWaiting(t)
+	default:
+		s.fail(t, source.Dependency, o.FailureReason())
+	}
+	return true
+}
+
+// startWaiting makes a task wait for the tasks on which it depends.
+func (s *State) startWaiting(t *record.Task) {
+	t.Awaiting = true
+	s.namespaces.CountAwaiting(t, 1)
+	s.dependencies.Wait(t)
+}
+
+// stopWaiting ends the waiting of a task.
+func (s *State) stopWaiting(t *record.Task) {
+	t.Awaiting = false
+	s.namespaces.CountAwaiting(t, -1)
+	s.dependencies.Stop(t)
+	if t.IsWithheld() {
+		s.latecomers.LeaveGate(t, &s.steps)
+	}
+	if t.IsLatecomer() {
+		s.latecomers.Remove(t)
+		s.steps.CountLatePart(t, -1)
+	}
+	s.latecomers.LeaveRoute(t)
+}
+
+// updateDependents tells the tasks that have waited for another one of its end, in the order of their submission. Beyond the
+// portion, it leaves that to a later entry.
+func (s *State) updateDependents(end active.PendingEvent) {
+	if !s.mayDo(record.Informing) {
+		s.pending.Ended.Push(end)
+		return
+	}
+	list, more := s.dependencies.Take(end)
+	if more {
+		s.pending.Ended.Push(end)
+	}
+	for _, t := range list {
+		s.entry.Spend(record.Informing, t)
+		if t.Source() == source.Reply && !s.tasks.HasOutcomeFor(t) {
+			s.dependencies.WaitAgain(t)
+			continue
+		}
+		o := t.Options
+		ended := []byte(o.EndStates)
+		ended[slices.Index(o.After, end.Name)] = end.State
+		o.EndStates = string(ended)
+		s.touch(t)
+		switch o.Evaluate() {
+		case record.ConditionHolds:
+			s.stopWaiting(t)
+			s.renew(t) // it is queued behind all others
+			if !s.awaitsEarlier(t) {
+				s.enqueueWhenDue(t)
+			}
+		case record.ConditionFailed:
+			if !s.endIfDoomed(t) {
+				s.fail(t, source.Dependency, o.FailureReason())
+			}
+		}
+	}
+}
+
+// describeAwaited names tasks for people.
+func describeAwaited(ids []string) string {
+	const named = 3
+	if len(ids) > named {
+		return fmt.Sprintf("tasks %s and %d more", strings.Join(ids[:named], ", "), len(ids)-named)
+	}
+	return "task " + strings.Join(ids, ", ")
+}

@@ -8,35 +8,37 @@ import (
 	"testing"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func usageFarm(level uint64) *State {
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Level: level})
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
+	s.Step(&record.RaiseLevel{Level: level})
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
 	return s
 }
 
 // reportUsage ends the current attempt of a task.
-func reportUsage(t *testing.T, s *State, id string, status Status, u AttemptUsage) {
+func reportUsage(t *testing.T, s *State, id string, status record.Status, u record.AttemptUsage) {
 	t.Helper()
 	x := s.Task(id)
-	c := &Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: x.Incarnation, Epoch: x.Epoch, Status: status, Outcome: []byte("out"), Usage: u}
-	if r := s.Step(c); r.Code != OK {
+	c := &record.Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: x.Incarnation, Epoch: x.Epoch, Status: status, Outcome: []byte("out"), Usage: u}
+	if r := s.Step(c); r.Code != record.OK {
 		t.Fatalf("the report of %s: %+v", id, r)
 	}
 }
 
 func TestEachAttemptKeepsItsUsage(t *testing.T) {
-	for _, level := range []uint64{RecordedUsage - 1, RecordedUsage} {
+	for _, level := range []uint64{since.RecordedUsage - 1, since.RecordedUsage} {
 		s := usageFarm(level)
-		expect := func(when string, want ...AttemptUsage) { // the earlier attempts, then the last one
+		expect := func(when string, want ...record.AttemptUsage) { // the earlier attempts, then the last one
 			t.Helper()
-			if level < RecordedUsage {
+			if level < since.RecordedUsage {
 				clear(want)
 			}
-			for _, x := range []*TaskRecord{s.Task("a"), mustLoad(s.settled()).Task("a")} {
-				var got []AttemptUsage
+			for _, x := range []*record.Task{s.Task("a"), mustLoad(s.settled()).Task("a")} {
+				var got []record.AttemptUsage
 				for _, e := range x.Earlier {
 					got = append(got, e.Usage)
 				}
@@ -46,81 +48,81 @@ func TestEachAttemptKeepsItsUsage(t *testing.T) {
 				}
 			}
 		}
-		first, third, fifth, none := AttemptUsage{10, 20}, AttemptUsage{30, 0}, AttemptUsage{0, 50}, AttemptUsage{}
-		s.Step(&Submit{ID: "a", Kind: Run, Retries: 2})
-		reportUsage(t, s, "a", Failure, first)
+		first, third, fifth, none := record.AttemptUsage{CPUMicros: 10, PeakKiB: 20}, record.AttemptUsage{CPUMicros: 30, PeakKiB: 0}, record.AttemptUsage{CPUMicros: 0, PeakKiB: 50}, record.AttemptUsage{}
+		s.Step(&record.Submit{ID: "a", Kind: record.Run, Retries: 2})
+		reportUsage(t, s, "a", record.Failure, first)
 		expect("while the second attempt runs", first, none)
-		s.Step(&Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: Success, Usage: fifth})
+		s.Step(&record.Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, Usage: fifth})
 		expect("after a late report", first, none)
-		reportUsage(t, s, "a", Failure, none)
-		s.Step(&Cancel{ID: "a"})
-		reportUsage(t, s, "a", Stopped, third)
+		reportUsage(t, s, "a", record.Failure, none)
+		s.Step(&record.Cancel{ID: "a"})
+		reportUsage(t, s, "a", record.Stopped, third)
 		expect("after its cancellation", first, none, third)
-		s.Step(&Retry{ID: "a"})
-		s.Step(&WorkerLost{Worker: "w", Incarnation: 1, Guess: true})
+		s.Step(&record.Retry{ID: "a"})
+		s.Step(&record.WorkerLost{Worker: "w", Incarnation: 1, Guess: true})
 		expect("after a retry and a loss", first, none, third, none)
-		s.Step(&WorkerUp{Worker: "w", Incarnation: 2, Slots: 1})
-		reportUsage(t, s, "a", Success, fifth)
+		s.Step(&record.WorkerUp{Worker: "w", Incarnation: 2, Slots: 1})
+		reportUsage(t, s, "a", record.Success, fifth)
 		expect("after its success", first, none, third, fifth)
 	}
 }
 
 func TestUsageOfAJob(t *testing.T) {
-	s := usageFarm(RecordedUsage)
-	s.Step(&OpenJob{ID: "j", Fold: "sum"})
-	s.Step(&Submit{ID: "j.0", Job: "j", Kind: Run, Retries: 1})
-	s.Step(&Submit{ID: "j.1", Job: "j", Kind: Run})
-	s.Step(&Submit{ID: "other", Kind: Run})
-	s.Step(&SealJob{ID: "j", Total: 2})
-	reportUsage(t, s, "other", Success, AttemptUsage{5, 999})
+	s := usageFarm(since.RecordedUsage)
+	s.Step(&record.OpenJob{ID: "j", Fold: "sum"})
+	s.Step(&record.Submit{ID: "j.0", Job: "j", Kind: record.Run, Retries: 1})
+	s.Step(&record.Submit{ID: "j.1", Job: "j", Kind: record.Run})
+	s.Step(&record.Submit{ID: "other", Kind: record.Run})
+	s.Step(&record.SealJob{ID: "j", Total: 2})
+	reportUsage(t, s, "other", record.Success, record.AttemptUsage{CPUMicros: 5, PeakKiB: 999})
 	s.settled() // so that only the next report marks the job as changed
-	reportUsage(t, s, "j.0", Failure, AttemptUsage{1, 70})
+	reportUsage(t, s, "j.0", record.Failure, record.AttemptUsage{CPUMicros: 1, PeakKiB: 70})
 	if j := mustLoad(s.settled()).Job("j"); j.CPUMicros != 1 || j.PeakKiB != 70 {
 		t.Errorf("after a failed attempt the stored job is %+v", j)
 	}
-	reportUsage(t, s, "j.0", Success, AttemptUsage{10, 30})
-	reportUsage(t, s, "j.1", Permanent, AttemptUsage{100, 50})
-	reportUsage(t, s, foldID("j.0"), Success, AttemptUsage{1000, 900})
+	reportUsage(t, s, "j.0", record.Success, record.AttemptUsage{CPUMicros: 10, PeakKiB: 30})
+	reportUsage(t, s, "j.1", record.Permanent, record.AttemptUsage{CPUMicros: 100, PeakKiB: 50})
+	reportUsage(t, s, record.FoldID("j.0"), record.Success, record.AttemptUsage{CPUMicros: 1000, PeakKiB: 900})
 	if j := mustLoad(s.settled()).Job("j"); j.Finished == 0 || j.CPUMicros != 1111 || j.PeakKiB != 70 {
 		t.Errorf("the finished job is %+v", j)
 	}
 }
 
 func TestLimitsOfUsage(t *testing.T) {
-	s := usageFarm(RecordedUsage)
-	s.Step(&OpenJob{ID: "j"})
-	s.jobs.open["j"].CPUMicros = math.MaxInt64 - 1
-	for id, c := range map[string]struct{ claimed, recorded AttemptUsage }{
-		"most":   {AttemptUsage{maxCPUMicros, maxPeakKiB}, AttemptUsage{maxCPUMicros, maxPeakKiB}},
-		"time":   {AttemptUsage{maxCPUMicros + 1, 7}, AttemptUsage{0, 7}},
-		"memory": {AttemptUsage{7, maxPeakKiB + 1}, AttemptUsage{7, 0}},
-		"both":   {AttemptUsage{math.MaxUint64, math.MaxUint64}, AttemptUsage{}},
+	s := usageFarm(since.RecordedUsage)
+	s.Step(&record.OpenJob{ID: "j"})
+	s.jobs.Open["j"].CPUMicros = math.MaxInt64 - 1
+	for id, c := range map[string]struct{ claimed, recorded record.AttemptUsage }{
+		"most":   {record.AttemptUsage{CPUMicros: record.MaxCPUMicros, PeakKiB: record.MaxPeakKiB}, record.AttemptUsage{CPUMicros: record.MaxCPUMicros, PeakKiB: record.MaxPeakKiB}},
+		"time":   {record.AttemptUsage{CPUMicros: record.MaxCPUMicros + 1, PeakKiB: 7}, record.AttemptUsage{CPUMicros: 0, PeakKiB: 7}},
+		"memory": {record.AttemptUsage{CPUMicros: 7, PeakKiB: record.MaxPeakKiB + 1}, record.AttemptUsage{CPUMicros: 7, PeakKiB: 0}},
+		"both":   {record.AttemptUsage{CPUMicros: math.MaxUint64, PeakKiB: math.MaxUint64}, record.AttemptUsage{}},
 	} {
-		s.Step(&Submit{ID: id, Job: "j", Kind: Run})
-		reportUsage(t, s, id, Success, c.claimed)
-		if x := s.Task(id); x.State != Succeeded || x.Usage != c.recorded {
+		s.Step(&record.Submit{ID: id, Job: "j", Kind: record.Run})
+		reportUsage(t, s, id, record.Success, c.claimed)
+		if x := s.Task(id); x.State != record.Succeeded || x.Usage != c.recorded {
 			t.Errorf("task %s is %s with the usage %v", id, x.State, x.Usage)
 		}
 	}
-	if j := s.Job("j"); j.CPUMicros != math.MaxInt64 || j.PeakKiB != maxPeakKiB {
+	if j := s.Job("j"); j.CPUMicros != math.MaxInt64 || j.PeakKiB != record.MaxPeakKiB {
 		t.Errorf("the job is %+v", j)
 	}
 }
 
 func TestUsageInTheLog(t *testing.T) {
-	small := AttemptUsage{CPUMicros: 900, PeakKiB: 30 << 10}
-	for _, c := range []*Complete{{Status: Success}, {Status: Snoozed, Wait: 5}, {Status: Success, InputsDone: 2, Access: &Access{}, Condition: Condition{Closes: true}}} {
+	small := record.AttemptUsage{CPUMicros: 900, PeakKiB: 30 << 10}
+	for _, c := range []*record.Complete{{Status: record.Success}, {Status: record.Snoozed, Wait: 5}, {Status: record.Success, InputsDone: 2, Access: &record.Access{}, Condition: record.Condition{Closes: true}}} {
 		without := len(c.AppendTo(nil))
 		c.Usage = small
 		b := c.AppendTo(nil)
-		got, err := DecodeCommand(wire.NewReader(b))
-		if err != nil || got.(*Complete).Usage != small || !reflect.DeepEqual(got.AppendTo(nil), b) || len(b) != without+6 {
+		got, err := record.DecodeCommand(wire.NewReader(b))
+		if err != nil || got.(*record.Complete).Usage != small || !reflect.DeepEqual(got.AppendTo(nil), b) || len(b) != without+6 {
 			t.Errorf("%+v has %d bytes instead of %d, and is decoded as %+v, %v", c, len(b), without, got, err)
 		}
 	}
-	used := slices.Clip(small.append([]byte{cmdUsed}))
-	for _, b := range [][]byte{(&Cancel{ID: "a"}).AppendTo(used), (&Complete{Usage: small}).AppendTo(used), (&Complete{}).AppendTo([]byte{cmdUsed, 0, 0})} {
-		if c, err := DecodeCommand(wire.NewReader(b)); !errors.Is(err, wire.ErrCorrupt) {
+	used := slices.Clip(small.Append([]byte{record.CmdUsed}))
+	for _, b := range [][]byte{(&record.Cancel{ID: "a"}).AppendTo(used), (&record.Complete{Usage: small}).AppendTo(used), (&record.Complete{}).AppendTo([]byte{record.CmdUsed, 0, 0})} {
+		if c, err := record.DecodeCommand(wire.NewReader(b)); !errors.Is(err, wire.ErrCorrupt) {
 			t.Errorf("%x is decoded as %+v, %v", b, c, err)
 		}
 	}

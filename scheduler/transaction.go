@@ -1,208 +1,262 @@
 package scheduler
 
 import (
+	"bytes"
 	"slices"
-	"strings"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // A transaction is a task that imports namespaces. It has a place in the line of its own namespace
-// and of each one that it writes, and it starts when it is first in all of them (task_line.go). For the
+// and of each one that it writes, and it starts when it is first in all of them (assign.go). For the
 // placement it is a private task: its worker gets a copy of each namespace and keeps none.
-// Further transactions with the same namespaces can follow it there (transaction_series.go).
+// Further transactions with the same namespaces can follow it there (transaction.go).
 //
 // A transaction has no place in a namespace that it only reads. Its report names the versions that
-// it has read, and it runs again if one of them is no longer current (transaction_access.go). After
+// it has read, and it runs again if one of them is no longer current (transaction.go). After
 // MaxConflicts it takes a place in those namespaces too, so that the next attempt commits.
 //
 // The submission can omit imports, or wrongly claim that the task only reads one. The report of the
 // first attempt then corrects it.
 
-// Limits of transactions.
-const (
-	MaxImports   = 1_024 // namespaces that a task imports
-	MaxConflicts = 3     // attempts with outdated reads before a transaction also queues for these
-)
-
-// Import is a namespace that a task uses besides its own.
-type Import struct {
-	Name    string
-	Written bool
-	absent  bool // the namespace had no line when the task took its places
-}
-
-// Sharing describes how a task shares state with others. A submission sets only Imports.
-type Sharing struct {
-	Imports   []Import // sorted by name
-	Conflicts uint32   // attempts since the last wait whose reads were outdated
-	Blocked   bool     // the task waits until one of its namespaces changes, see transaction_blocked.go
-	RerunBy   string   // namespace that caused the newest rerun
-
-	condition Condition // of the last wait, see transaction_condition.go
-	granted   bool      // see transaction_reservation.go
-	barred    []string  // tokens whose workers must not get the task, see worker_machine.go
-	inAdvance bool      // see transaction_series.go
-}
-
-func (x *Sharing) append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(x.Imports)))
-	for _, im := range x.Imports {
-		b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, im.Name), im.Written), im.absent)
-	}
-	b = wire.AppendString(wire.AppendBool(wire.AppendUint(b, uint64(x.Conflicts)), x.Blocked), x.RerunBy)
-	if x.granted || x.condition != (Condition{}) || len(x.barred) > 0 || x.inAdvance { // only from level 3
-		b = x.condition.append(wire.AppendBool(b, x.granted))
-	}
-	if len(x.barred) > 0 || x.inAdvance {
-		b = appendStrings(b, x.barred)
-	}
-	if x.inAdvance {
-		b = wire.AppendBool(b, true)
-	}
-	return b
-}
-
-func readSharing(r *wire.Reader) *Sharing {
-	x := &Sharing{}
-	for range r.Count() {
-		x.Imports = append(x.Imports, Import{r.String(), r.Bool(), r.Bool()})
-	}
-	x.Conflicts, x.Blocked, x.RerunBy = uint32(r.Uint()), r.Bool(), r.String()
-	if len(r.Rest()) > 0 {
-		x.granted, x.condition = r.Bool(), readCondition(r)
-	}
-	if len(r.Rest()) > 0 {
-		x.barred = readStrings(r)
-	}
-	if len(r.Rest()) > 0 {
-		x.inAdvance = r.Bool()
-	}
-	return x
-}
-
-// imports returns the imports in the options, which can be nil.
-func (o *TaskOptions) imports() []Import {
-	if o == nil || o.Sharing == nil {
-		return nil
-	}
-	return o.Sharing.Imports
-}
-
-// ImportNames returns the names of the imported namespaces. o can be nil.
-func (o *TaskOptions) ImportNames() (names []string) {
-	for _, im := range o.imports() {
-		names = append(names, im.Name)
-	}
-	return names
-}
-
-// IsTransaction reports whether the task imports namespaces.
-func (t *TaskRecord) IsTransaction() bool { return len(t.Options.imports()) > 0 }
-
-// Home returns the namespace with which the task is placed on a worker. It is empty for private
-// tasks, for transactions, and while the task is blocked.
-func (t *TaskRecord) Home() string {
-	if t.IsTransaction() || t.Blocked() {
-		return ""
-	}
-	return t.Namespace
-}
-
-// Namespaces returns the imports of a task and then its own namespace, if it has one.
-func (t *TaskRecord) Namespaces() []string {
-	if t.Namespace == "" {
-		return t.Options.ImportNames()
-	}
-	return append(t.Options.ImportNames(), t.Namespace)
-}
-
-// sharing returns the task's Sharing, and creates it if necessary.
-func (t *TaskRecord) sharing() *Sharing {
-	if t.options().Sharing == nil {
-		t.Options.Sharing = &Sharing{}
-	}
-	return t.Options.Sharing
-}
-
-func (t *TaskRecord) findImport(name string) (int, bool) {
-	return slices.BinarySearchFunc(t.Options.imports(), name, func(im Import, name string) int { return strings.Compare(im.Name, name) })
-}
-
-// uses reports whether a namespace is the task's own or one of its imports.
-func (t *TaskRecord) uses(name string) bool {
-	_, found := t.findImport(name)
-	return found || name == t.Namespace
-}
-
-// addImports adds the namespaces of an attempt to the imports of a task that is in no line.
-func (t *TaskRecord) addImports(a *Access) {
-	add := func(name string, written bool) {
-		switch i, found := t.findImport(name); {
-		case name == t.Namespace:
-		case !found:
-			t.sharing().Imports = slices.Insert(t.sharing().Imports, i, Import{Name: name, Written: written})
-		case written:
-			t.sharing().Imports[i].Written = true
-		}
-	}
-	for _, r := range a.Reads {
-		add(r.Namespace, false)
-	}
-	for i := range a.Writes {
-		add(a.Writes[i].Namespace, true)
-	}
-}
-
 // importsAllowed checks the imports of a submission.
-func (s *State) importsAllowed(c *Submit) Result {
-	list := c.Options.imports()
+func (s *State) importsAllowed(c *record.Submit) record.Result {
+	list := c.Options.Imports()
 	switch {
-	case len(list) > 0 && s.Level < Transactions:
+	case len(list) > 0 && s.Level < since.Transactions:
 		return noTransactions()
-	case len(list) > MaxImports:
+	case len(list) > record.MaxImports:
 		return tooManyImports(len(list))
-	case len(list) > 0 && c.Kind != Run && c.Kind != Commit, c.Kind == Commit && (len(list) == 0 || c.Namespace != ""):
-		return refuse(Invalid, "the imports do not suit this kind of task")
+	case len(list) > 0 && c.Kind != record.Run && c.Kind != record.Commit, c.Kind == record.Commit && (len(list) == 0 || c.Namespace != ""):
+		return record.Refuse(record.Invalid, "the imports do not suit this kind of task")
 	}
 	for i, im := range list {
 		switch {
-		case !ValidName(im.Name):
-			return refuse(Invalid, "the task imports %q, which is not a valid name of a namespace", im.Name)
+		case !record.ValidName(im.Name):
+			return record.Refuse(record.Invalid, "the task imports %q, which is not a valid name of a namespace", im.Name)
 		case im.Name == c.Namespace:
-			return refuse(Invalid, "the task runs in namespace %s, so it cannot import it: use its variables without a prefix", im.Name)
+			return record.Refuse(record.Invalid, "the task runs in namespace %s, so it cannot import it: use its variables without a prefix", im.Name)
 		case i > 0 && list[i-1].Name >= im.Name:
-			return refuse(Invalid, "the imports of the task are not sorted")
+			return record.Refuse(record.Invalid, "the imports of the task are not sorted")
 		case im.Written:
-			if r := s.roomFor(im.Name); r.Code != OK {
+			if r := s.roomFor(im.Name); r.Code != record.OK {
 				return r
 			}
 		}
 	}
-	return Result{Code: OK}
+	return record.Result{Code: record.OK}
 }
 
-func noTransactions() Result {
-	return refuse(Invalid, "transactions need feature level %d", Transactions)
+func noTransactions() record.Result {
+	return record.Refuse(record.Invalid, "transactions need feature level %d", since.Transactions)
 }
 
-func tooManyImports(n int) Result {
-	return refuse(Limit, "the task uses %d namespaces, the limit is %d", n, MaxImports)
+func tooManyImports(n int) record.Result {
+	return record.Refuse(record.Limit, "the task uses %d namespaces, the limit is %d", n, record.MaxImports)
 }
 
 // foldOptions returns the options of the task that folds the results of t into a namespace. Both
 // run the same program, so they have the same imports. A fold must have no backoff, during which
 // later results would overtake it. It does no harm to repeat a fold, so it has only a raised loss limit.
-func foldOptions(t *TaskRecord, namespace string) *TaskOptions {
-	var o TaskOptions
-	if t.IsTransaction() && !t.uses(namespace) {
-		o.Sharing = &Sharing{Imports: slices.Clone(t.Options.imports())}
+func foldOptions(t *record.Task, namespace string) *record.TaskOptions {
+	var o record.TaskOptions
+	if t.IsTransaction() && !t.Uses(namespace) {
+		o.Sharing = &record.Sharing{Imports: slices.Clone(t.Options.Imports())}
 	}
-	if t.toleratesLosses() {
+	if t.ToleratesLosses() {
 		o.FailAfterLosses = t.Options.FailAfterLosses
 	}
 	if o.None() {
 		return nil
 	}
 	return new(o)
+}
+
+// accessAllowed checks that a task may use the namespaces of an access, and that the writes are valid.
+func (s *State) accessAllowed(t *record.Task, a *record.Access) record.Result {
+	if a.Drops() && s.Level < since.RemovingCommits {
+		return malformedTransaction() // as for earlier releases, which cannot read it
+	}
+	names := a.NewNames(t)
+	if n := len(t.Options.Imports()) + len(names); n > record.MaxImports {
+		return tooManyImports(n)
+	}
+	for _, name := range names {
+		if !record.ValidName(name) {
+			return record.Refuse(record.Invalid, "the task uses %q, which is not a valid name of a namespace", name)
+		}
+		if r := s.PermitsNamespace(t.By, name); r.Code != record.OK {
+			return r
+		}
+	}
+	size, total := 0, uint64(0)
+	for i := range a.Writes {
+		w := &a.Writes[i]
+		if i > 0 && a.Writes[i-1].Namespace >= w.Namespace {
+			return record.Refuse(record.Invalid, "the changed namespaces are not sorted")
+		}
+		if r := w.Delta.Check(record.MaxTransactionBytes, s.Level); r.Code != record.OK {
+			return r
+		}
+		size, total = size+w.Delta.Size(), total+w.Delta.Total()
+	}
+	if size > record.MaxChangeBytes || total > record.MaxTransactionBytes {
+		return record.Refuse(record.Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", total, size, record.MaxTransactionBytes, record.MaxChangeBytes)
+	}
+	return s.removalsFit(a)
+}
+
+func malformedTransaction() record.Result {
+	return record.Refuse(record.Invalid, "the transaction is malformed")
+}
+
+// applyWrites applies the writes of a task that is about to succeed.
+func (s *State) applyWrites(t *record.Task, a *record.Access) {
+	s.namespaces.SkipsUndo = !s.historyFits(t, a)
+	for i := range a.Writes {
+		w := &a.Writes[i]
+		if w.Drop {
+			s.dropInCommit(t, w.Namespace)
+			s.remarkOnRemoval(t, w.Namespace)
+		}
+		if !w.Delta.Empty() {
+			s.change(s.namespaces.Open(w.Namespace, s.Clock), t, &w.Delta)
+		}
+	}
+	s.namespaces.SkipsUndo = false
+	t.AddImports(a)
+}
+
+// dropInCommit removes a namespace for a transaction. conflict has checked that no other task is first in its line, so
+// none runs there. The tasks that wait in the line continue in an empty namespace, as after a task of the kind Drop.
+func (s *State) dropInCommit(t *record.Task, name string) {
+	s.endOwnWork(name, t)
+	n := s.namespaces.Get(name)
+	if n == nil || !n.Exists() {
+		return
+	}
+	s.clearNamespace(n, t)
+	n.Created = s.Clock // of the next namespace with this name, if the record stays
+	s.removeIfUnused(n)
+	s.access.AuditDrop(t, name, s.moment())
+}
+
+// commitGrows reports whether the Body of a Commit can add data. It cannot if it only removes namespaces.
+func commitGrows(body []byte, level uint64) bool {
+	a := record.ReadAccess(wire.NewReader(body))
+	if level < since.RemovingCommits || !a.Drops() {
+		return true
+	}
+	return slices.ContainsFunc(a.Writes, func(w record.Write) bool { return !w.OnlyDrops() })
+}
+
+// commit carries out a task of the kind Commit.
+func (s *State) commit(t *record.Task) record.Result {
+	r := wire.NewReader(t.Body)
+	a := record.ReadAccess(r)
+	if r.Done() != nil {
+		return malformedTransaction()
+	}
+	if r := s.accessAllowed(t, a); r.Code != record.OK {
+		return r
+	}
+	if name := s.conflict(t, a); name != "" {
+		return record.Refuse(record.Conflict, "namespace %s was changed meanwhile", name)
+	}
+	if r := s.namespaces.WritesFit(a, s.Level); r.Code != record.OK {
+		return r
+	}
+	s.applyWrites(t, a)
+	return record.Result{Code: record.OK}
+}
+
+// A reservation is a task of the kind Commit that has no Body yet. With it, a client whose transaction
+// keeps meeting conflicts waits for its turn like any other transaction. When the reservation is first in
+// all its lines it is granted, and nothing passes it. The client then reads, and submits its Commit with
+// the same ID. Until then it repeats the submission of the reservation, which renews the deadline. So the
+// places of a dead client are soon free.
+
+// continueReservation renews a reservation, or gives it its Body.
+func (s *State) continueReservation(t *record.Task, body []byte) record.Result {
+	s.deadlines.Remove(t)
+	t.SetDeadline(s.Clock)
+	s.deadlines.Add(t)
+	s.touch(t)
+	t.Body = bytes.Clone(body)
+	if len(t.Places) > 0 || t.Granted() { // otherwise it waits for its start time or for other tasks
+		s.enqueueIfFirst(t)
+	}
+	return record.Result{Code: record.OK, Order: t.Order}
+}
+
+// grant lets a reservation hold the namespaces in whose lines it is first.
+func (s *State) grant(t *record.Task) {
+	if !t.Granted() {
+		t.Options.Sharing.Granted = true
+		s.touch(t)
+	}
+}
+
+// A series consists of running transactions that use the same namespaces, have a place in each of them, and
+// are next to each other at the front of these lines. Like the tasks of one namespace, they share a slot. Their
+// worker runs each one on the results of the one before it, without waiting for the commit.
+//
+// Nothing but the series can change its namespaces, and each change raises a version by one. So the sum of the
+// versions is the same on the worker and here only if Step has applied every change that the worker assumes.
+// The report of a transaction that was assigned in advance names this sum as its BaseVersion.
+//
+// A transaction that has to run again takes the later ones of its series with it, so a series never changes the
+// order of a line.
+
+// scheduleSeries makes followUp look for transactions that can follow the first task of a line. That must wait until
+// the command has put all tasks into their lines.
+func (s *State) scheduleSeries(n *record.Namespace) {
+	if s.Level >= since.TransactionSeries && len(n.Tasks) > 1 && len(n.Tasks[0].Series()) > 0 {
+		s.extensible = append(s.extensible, n)
+	}
+}
+
+// extendSeries is assignMore for a line whose first task is a running transaction.
+func (s *State) extendSeries(n *record.Namespace) {
+	if len(n.Tasks) == 0 || !s.assignsTasks() {
+		return
+	}
+	first := n.Tasks[0]
+	if first.State != record.Running || !first.SuitsSeries() {
+		return
+	}
+	w := s.workers.Get(first.Worker)
+	if !w.RunsSeries() || slices.ContainsFunc(first.Places, s.blocked.PreventsSeries) {
+		return
+	}
+	for i := len(first.Series()); i < len(n.Tasks) && i <= w.Ahead(); i++ {
+		t, before := n.Tasks[i], n.Tasks[i-1]
+		isNext := len(t.Places) == len(first.Places) && !slices.ContainsFunc(first.Places, func(p *record.Namespace) bool { return i >= len(p.Tasks) || p.Tasks[i] != t })
+		if !isNext || !t.SuitsSeries() || t.Order < before.Order || t.Attempt >= maxInAdvance || t.Suspect(s.Level) {
+			return
+		}
+		if !w.Place.CanFollow(&t.Placing) || !s.mayGetInAdvance(w, t) {
+			return
+		}
+		t.Options.Sharing.InAdvance = true
+		s.assign(t, w, true)
+	}
+}
+
+// revokeFollowers takes the later transactions of a task's series back, the last one first.
+func (s *State) revokeFollowers(t *record.Task) {
+	for series := t.Series(); len(series) > 1 && series[len(series)-1] != t; series = t.Series() {
+		s.revokeTransaction(series[len(series)-1])
+	}
+}
+
+// revokeTransaction takes a transaction back from its worker, and returns it to its lines.
+func (s *State) revokeTransaction(t *record.Task) {
+	s.revoke(t)
+	if s.endIfCancelling(t) {
+		return
+	}
+	s.enqueue(t)
 }

@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // channelModel is a channel in the namespace pipe, and a worker that runs its operations. The body of a
@@ -22,27 +25,27 @@ type channelModel struct {
 
 func newChannelModel(t *rapid.T) *channelModel {
 	m := &channelModel{t: t, s: mustLoad(plainRecords{}), capacity: rapid.IntRange(1, 4).Draw(t, "capacity")}
-	m.s.Step(&RaiseLevel{NewestLevel})
-	m.s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
-	m.s.Step((&Access{Writes: []Write{writeOf("pipe", 1)}}).CommitTask("create"))
+	m.s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+	m.s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
+	m.s.Step((&record.Access{Writes: []record.Write{writeOf("pipe", 1)}}).CommitTask("create"))
 	return m
 }
 
 // send submits a task that sends messages.
 func (m *channelModel) send(sender string, operations []string) {
-	m.s.Step(&Submit{ID: sender, Kind: Run})
-	report := m.s.reportOf(sender, Success, nil)
+	m.s.Step(&record.Submit{ID: sender, Kind: record.Run})
+	report := m.s.reportOf(sender, record.Success, nil)
 	for i, op := range operations {
-		report.Submits = append(report.Submits, &Submit{ID: fmt.Sprint(sender, "/", i), Namespace: "pipe", Kind: Run, Body: []byte(op)})
+		report.Submits = append(report.Submits, &record.Submit{ID: fmt.Sprint(sender, "/", i), Namespace: "pipe", Kind: record.Run, Body: []byte(op)})
 	}
 	m.s.Step(report)
 }
 
 // receive submits a receiver, in the namespace or as a transaction.
 func (m *channelModel) receive() {
-	c := &Submit{ID: fmt.Sprint("r", m.s.Order), Namespace: "pipe", Kind: Run, Body: []byte("receive")}
+	c := &record.Submit{ID: fmt.Sprint("r", m.s.Order), Namespace: "pipe", Kind: record.Run, Body: []byte("receive")}
 	if rapid.Bool().Draw(m.t, "imports") {
-		c.Namespace, c.Options = "", &TaskOptions{Sharing: importing(nil, []string{"pipe"})}
+		c.Namespace, c.Options = "", &record.TaskOptions{Sharing: importing(nil, []string{"pipe"})}
 	}
 	m.s.Step(c)
 }
@@ -54,33 +57,33 @@ func (m *channelModel) run() bool {
 		return false
 	}
 	m.attempts++
-	report, full := m.s.reportOf(x.ID, Success, nil), len(m.values) == m.capacity
+	report, full := m.s.reportOf(x.ID, record.Success, nil), len(m.values) == m.capacity
 	var apply func()
 	switch op := string(x.Body); {
 	case op == "close":
-		report.Condition, apply = Condition{Channel: true, Closes: full}, func() { m.closed = true }
+		report.Condition, apply = record.Condition{Channel: true, Closes: full}, func() { m.closed = true }
 	case op == "receive" && len(m.values) > 0:
 		apply = func() { m.received, m.values = append(m.received, m.values[0]), m.values[1:] }
 	case op == "receive" && m.closed:
 		apply = func() {}
 	case op == "receive":
-		report.Status, report.Condition = Blocked, Condition{Guard: 1, GuardIn: "pipe"}
+		report.Status, report.Condition = record.Blocked, record.Condition{Guard: 1, GuardIn: "pipe"}
 	case m.closed:
 		m.t.Fatalf("%s finds the channel closed after %q", op, m.received)
 	case full:
-		report.Status, report.Condition = Blocked, Condition{Guard: 2, GuardIn: "pipe", Room: true}
+		report.Status, report.Condition = record.Blocked, record.Condition{Guard: 2, GuardIn: "pipe", Room: true}
 	default:
-		report.Condition, apply = Condition{Channel: true}, func() { m.values = append(m.values, op) }
+		report.Condition, apply = record.Condition{Channel: true}, func() { m.values = append(m.values, op) }
 	}
 	if x.IsTransaction() {
-		report.Access = &Access{Reads: m.s.stamps([]string{"pipe"}), Writes: []Write{writeOf("pipe", 1)}}
+		report.Access = &record.Access{Reads: m.s.stamps([]string{"pipe"}), Writes: []record.Write{writeOf("pipe", 1)}}
 	} else {
 		report.Delta = writeOf("pipe", 1).Delta
 	}
-	if r := m.s.Step(report); r.Code != OK {
+	if r := m.s.Step(report); r.Code != record.OK {
 		m.t.Fatalf("%s: %+v", x.ID, r)
 	}
-	if x.State == Succeeded {
+	if x.State == record.Succeeded {
 		apply()
 	}
 	return true
@@ -102,8 +105,8 @@ func TestChannelKeepsOrder(t *testing.T) {
 			case 0:
 				m.s = mustLoad(m.s.settled())
 			case 1:
-				m.s.Step(&WorkerLost{Worker: "w", Incarnation: 1})
-				m.s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
+				m.s.Step(&record.WorkerLost{Worker: "w", Incarnation: 1})
+				m.s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 4})
 			case 2, 3, 4:
 				m.receive()
 				left--
@@ -113,8 +116,8 @@ func TestChannelKeepsOrder(t *testing.T) {
 		}
 		for m.run() {
 		}
-		if !slices.Equal(m.received, values) || !m.closed || len(m.s.tasks.byID) > 0 {
-			t.Fatalf("received %q of %q; closed: %v; %d tasks are left", m.received, values, m.closed, len(m.s.tasks.byID))
+		if !slices.Equal(m.received, values) || !m.closed || len(m.s.tasks.ByID) > 0 {
+			t.Fatalf("received %q of %q; closed: %v; %d tasks are left", m.received, values, m.closed, len(m.s.tasks.ByID))
 		}
 	})
 }
@@ -137,8 +140,8 @@ func TestAttemptsAreProportional(t *testing.T) {
 			m.run()
 			if rapid.IntRange(0, 3).Draw(t, "cancel") == 0 {
 				if x := m.s.Head("pipe"); x != nil && string(x.Body) == "receive" {
-					m.s.Step(&Cancel{ID: x.ID})
-					m.s.Step(m.s.reportOf(x.ID, Stopped, nil))
+					m.s.Step(&record.Cancel{ID: x.ID})
+					m.s.Step(m.s.reportOf(x.ID, record.Stopped, nil))
 					m.receive()
 				}
 			}
@@ -157,22 +160,22 @@ func TestGrantedCommitSucceeds(t *testing.T) {
 		s := mustLoad(plainRecords{})
 		g, names := newTraffic(rapid.Uint64().Draw(t, "seed"), s), []string{"n0", "n1"}
 		g.share()
-		s.Step(&RaiseLevel{Reservations})
-		s.Step((&Access{Writes: []Write{writeOf("n0", 1), writeOf("n1", 1)}}).CommitTask("create"))
+		s.Step(&record.RaiseLevel{Level: since.Reservations})
+		s.Step((&record.Access{Writes: []record.Write{writeOf("n0", 1), writeOf("n1", 1)}}).CommitTask("create"))
 		for range 60 {
 			s.Step(g.command())
 		}
-		s.Step(Reserve("update", names))
+		s.Step(record.Reserve("update", names))
 		x := s.Task("update")
 		for !x.Granted() { // the tasks before it end
-			first := x.behindIn().tasks[0]
-			s.Step(&Cancel{ID: first.ID})
-			if first.State == Running {
-				s.Step(s.reportOf(first.ID, Stopped, nil))
+			first := x.BehindIn().Tasks[0]
+			s.Step(&record.Cancel{ID: first.ID})
+			if first.State == record.Running {
+				s.Step(s.reportOf(first.ID, record.Stopped, nil))
 			}
 		}
-		a := &Access{Reads: s.stamps(x.placeNames())}
-		for _, name := range x.placeNames() {
+		a := &record.Access{Reads: s.stamps(x.PlaceNames())}
+		for _, name := range x.PlaceNames() {
 			a.Writes = append(a.Writes, writeOf(name, 2))
 		}
 		for i := 0; i < 100 && x.Reserves(); i++ {
@@ -181,13 +184,13 @@ func TestGrantedCommitSucceeds(t *testing.T) {
 			}
 		}
 		s.Step(a.CommitTask(x.ID))
-		if len(a.Writes) > 0 && x.State != Succeeded {
+		if len(a.Writes) > 0 && x.State != record.Succeeded {
 			t.Fatalf("the commit is %s: %q", x.State, x.Causes)
 		}
 	})
 }
 
-func isSubmitOf(c Command, id string) bool {
-	x, ok := c.(*Submit)
+func isSubmitOf(c record.Command, id string) bool {
+	x, ok := c.(*record.Submit)
 	return ok && x.ID == id
 }

@@ -6,6 +6,10 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // checkClaims checks that no limit holds back a task with reserved places, and that claims wait for nothing else than
@@ -14,14 +18,14 @@ func checkClaims(s *State) error {
 	if len(s.heldBack) > 0 {
 		return fmt.Errorf("task %s has not stepped aside", s.heldBack[0].ID)
 	}
-	for id, t := range s.tasks.byID {
-		if s.Level < heldTransactions && t.standing() != inLines {
+	for id, t := range s.tasks.ByID {
+		if s.Level < since.HeldTransactions && t.Standing() != record.InLines {
 			return fmt.Errorf("task %s has a standing at level %d", id, s.Level)
 		}
-		if want := t.State == Queued && t.standing().claims(); t.placing.HasClaim() != want {
-			return fmt.Errorf("task %s is %s with the standing %d, and has a claim: %v", id, t.State, t.standing(), !want)
+		if want := t.State == record.Queued && t.Standing().Claims(); t.Placing.HasClaim() != want {
+			return fmt.Errorf("task %s is %s with the standing %d, and has a claim: %v", id, t.State, t.Standing(), !want)
 		}
-		if s.Level < heldTransactions || t.State != Queued || t.Kind != Run {
+		if s.Level < since.HeldTransactions || t.State != record.Queued || t.Kind != record.Run {
 			continue
 		}
 		if err := checkReserved(s, t); err != nil {
@@ -31,19 +35,19 @@ func checkClaims(s *State) error {
 	return nil
 }
 
-func checkReserved(s *State, t *TaskRecord) error {
+func checkReserved(s *State, t *record.Task) error {
 	queue, _ := namesOf(t)
-	for _, n := range t.places {
-		i, imported := t.findImport(n.Name)
-		reserved := imported && (t.isHandler() || !t.Options.imports()[i].Written)
-		if reserved && s.queueState(queue).Paused && s.memory.portion() == maxPortion { // beyond a portion, tasks step aside at their turn
+	for _, n := range t.Places {
+		i, imported := t.FindImport(n.Name)
+		reserved := imported && (t.IsHandler() || !t.Options.Imports()[i].Written)
+		if reserved && s.queueState(queue).Paused && s.memory.Portion() == active.MaxPortion { // beyond a portion, tasks step aside at their turn
 			return fmt.Errorf("task %s of a paused queue has reserved %s", t.ID, n.Name)
 		}
-		if reserved && t.behindIn() == nil && !s.canStart(t) {
+		if reserved && t.BehindIn() == nil && !s.canStart(t) {
 			return fmt.Errorf("a limit holds task %s back, which stops %s", t.ID, n.Name)
 		}
-		for _, ahead := range n.tasks[:slices.Index(n.tasks, t)] {
-			if t.placing.HasClaim() && !ahead.holdsPlaces() && !ahead.placing.HasClaim() {
+		for _, ahead := range n.Tasks[:slices.Index(n.Tasks, t)] {
+			if t.Placing.HasClaim() && !ahead.HoldsPlaces() && !ahead.Placing.HasClaim() {
 				return fmt.Errorf("task %s has a claim behind %s, which waits", t.ID, ahead.ID)
 			}
 		}
@@ -52,23 +56,23 @@ func checkReserved(s *State, t *TaskRecord) error {
 }
 
 // contendedCommand is sharingCommand with many handlers that use the same namespaces, and that have limits.
-func (g *traffic) contendedCommand() Command {
+func (g *traffic) contendedCommand() record.Command {
 	if g.one(25) {
 		return g.setQueue()
 	}
 	c := g.sharingCommand()
 	if g.one(5) {
 		c = g.submit()
-		g.addImports(c.(*Submit))
+		g.addImports(c.(*record.Submit))
 	}
 	switch c := c.(type) {
-	case *WorkerUp:
+	case *record.WorkerUp:
 		c.Has, c.Slots = nil, 4
 		if c.Worker != "w0" {
 			c.Has = []string{"handler:h"}
 		}
-	case *Submit:
-		if c.Kind == Run && !g.one(4) {
+	case *record.Submit:
+		if c.Kind == record.Run && !g.one(4) {
 			c.Namespace, c.Options.Needs, c.Options.Queue = "", []string{"handler:h"}, queueNames[g.rnd.IntN(2)]
 			c.Options.Sharing = importing(g.selection("n2"), g.selection("n0", "n1"))
 		}
@@ -80,7 +84,7 @@ func (g *traffic) contendedCommand() Command {
 func TestInvariantsUnderContention(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{heldTransactions - uint64(rapid.IntRange(0, 5).Draw(t, "age")/5)})
+		s.Step(&record.RaiseLevel{Level: since.HeldTransactions - uint64(rapid.IntRange(0, 5).Draw(t, "age")/5)})
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.share()
 		playHistory(t, g, g.contendedCommand)
@@ -93,16 +97,16 @@ type heldFarm struct {
 	t     *testing.T
 }
 
-func newHeldFarm(t *testing.T, limits SetQueue) heldFarm {
+func newHeldFarm(t *testing.T, limits record.SetQueue) heldFarm {
 	s := heldFarm{mustLoad(plainRecords{}), t}
-	s.state.Step(&RaiseLevel{NewestLevel})
-	s.state.Step(&WorkerUp{Worker: "cells", Incarnation: 1, Slots: 9})
-	s.state.Step(&WorkerUp{Worker: "handlers", Incarnation: 1, Slots: 99, Has: []string{"handler:h"}})
-	s.state.Advance(second)
-	s.state.Step(&Submit{ID: "create", Kind: Run, Namespace: "stock"})
-	s.succeed(s.state.tasks.byID["create"])
+	s.state.Step(&record.RaiseLevel{Level: record.NewestLevel})
+	s.state.Step(&record.WorkerUp{Worker: "cells", Incarnation: 1, Slots: 9})
+	s.state.Step(&record.WorkerUp{Worker: "handlers", Incarnation: 1, Slots: 99, Has: []string{"handler:h"}})
+	s.state.Advance(record.Second)
+	s.state.Step(&record.Submit{ID: "create", Kind: record.Run, Namespace: "stock"})
+	s.succeed(s.state.tasks.ByID["create"])
 	limits.Name, limits.Paused = "q", new(true)
-	if r := s.state.Step(&limits); r.Code != OK {
+	if r := s.state.Step(&limits); r.Code != record.OK {
 		t.Fatalf("the limits of the queue: %+v", r)
 	}
 	return s
@@ -112,40 +116,42 @@ func newHeldFarm(t *testing.T, limits SetQueue) heldFarm {
 func (s heldFarm) submitHandler(id string, writes ...string) {
 	o := handling("h", nil)
 	o.Queue, o.Key, o.Sharing = "q", "k", importing(nil, writes)
-	submitted(s.t, s.state, Submit{ID: id, Options: o}, OK, "")
+	submitted(s.t, s.state, record.Submit{ID: id, Options: o}, record.OK, "")
 }
 
 // report ends the attempt of a task. If it succeeds in the namespace, it changes that.
-func (s heldFarm) report(x *TaskRecord, status Status) {
-	c := &Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, Status: status, Duration: second}
+func (s heldFarm) report(x *record.Task, status record.Status) {
+	c := &record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, Status: status, Duration: record.Second}
 	if x.Namespace != "" {
-		c.BaseVersion, c.Delta = s.state.Namespace(x.Namespace).Version, Delta{Put: []Item{{Key: "by", Value: []byte(x.ID)}}}
+		c.BaseVersion, c.Delta = s.state.Namespace(x.Namespace).Version, record.Delta{Put: []record.Item{{Key: "by", Value: []byte(x.ID)}}}
 	}
-	if r := s.state.Step(c); r.Code != OK {
+	if r := s.state.Step(c); r.Code != record.OK {
 		s.t.Fatalf("the report of %s: %+v", x.ID, r)
 	}
 }
 
-func (s heldFarm) succeed(x *TaskRecord) { s.report(x, Success) }
+func (s heldFarm) succeed(x *record.Task) { s.report(x, record.Success) }
 
 // endOne ends the first running task of the namespace, or else one that uses no namespace. The task "waiter" waits again.
 func (s heldFarm) endOne(inNamespace bool) {
-	running := s.state.live.where(func(x *TaskRecord) bool { return x.State == Running && (len(x.Namespaces()) > 0) == inNamespace })
+	running := s.state.live.Where(func(x *record.Task) bool {
+		return x.State == record.Running && (len(x.Namespaces()) > 0) == inNamespace
+	})
 	switch {
 	case len(running) == 0:
 	case running[0].ID == "waiter":
-		s.report(running[0], Blocked)
+		s.report(running[0], record.Blocked)
 	default:
 		s.succeed(running[0])
 	}
 }
 
-var heldLimits = map[string]SetQueue{
+var heldLimits = map[string]record.SetQueue{
 	"concurrency":     {Concurrency: new(uint32(1))},
-	"rate":            {Rate: &Rate{Count: 1, Period: 3 * second}},
-	"rate with burst": {Rate: &Rate{Count: 1, Period: 3 * second, Burst: 4}},
+	"rate":            {Rate: &record.Rate{Count: 1, Period: 3 * record.Second}},
+	"rate with burst": {Rate: &record.Rate{Count: 1, Period: 3 * record.Second, Burst: 4}},
 	"key concurrency": {KeyConcurrency: new(uint32(1))},
-	"key rate":        {KeyRate: &Rate{Count: 1, Period: 3 * second}},
+	"key rate":        {KeyRate: &record.Rate{Count: 1, Period: 3 * record.Second}},
 }
 
 // A handler that has stepped aside gets its turn, although its namespace and its queue always have other work, and although
@@ -154,23 +160,23 @@ func TestHeldTransactionDoesNotStarve(t *testing.T) {
 	for name, limits := range heldLimits {
 		t.Run(name, func(t *testing.T) {
 			s := newHeldFarm(t, limits)
-			submitted(t, s.state, Submit{ID: "waiter", Namespace: "stock"}, OK, "")
+			submitted(t, s.state, record.Submit{ID: "waiter", Namespace: "stock"}, record.OK, "")
 			s.submitHandler("held", "stock")
-			for round := 0; s.state.tasks.byID["held"] != nil; round++ {
+			for round := 0; s.state.tasks.ByID["held"] != nil; round++ {
 				if round == 9 {
-					t.Fatalf("the task still waits for %s", s.state.WaitsFor(s.state.tasks.byID["held"]))
+					t.Fatalf("the task still waits for %s", s.state.WaitsFor(s.state.tasks.ByID["held"]))
 				}
 				for i := range 2 {
-					submitted(t, s.state, Submit{ID: fmt.Sprint("cell", round, "-", i), Namespace: "stock"}, OK, "")
+					submitted(t, s.state, record.Submit{ID: fmt.Sprint("cell", round, "-", i), Namespace: "stock"}, record.OK, "")
 					s.submitHandler(fmt.Sprint("other", round, "-", i))
 				}
 				s.endOne(true)
 				if round == 0 {
-					s.state.Step(&SetQueue{Name: "q", Paused: new(false)})
+					s.state.Step(&record.SetQueue{Name: "q", Paused: new(false)})
 				}
 				s.endOne(true)
 				s.endOne(false)
-				s.state.Advance(s.state.Clock + 3*second)
+				s.state.Advance(s.state.Clock + 3*record.Second)
 			}
 		})
 	}
@@ -188,16 +194,16 @@ func TestHeldTransactionsCostLittle(t *testing.T) {
 			}
 			g := newTraffic(1, s.state)
 			s.state.Settle()
-			s.state.Step(&SetQueue{Name: "q", Paused: new(false)})
-			for steps := 0; len(s.state.tasks.byID) > 0; steps++ {
+			s.state.Step(&record.SetQueue{Name: "q", Paused: new(false)})
+			for steps := 0; len(s.state.tasks.ByID) > 0; steps++ {
 				if len(s.state.dirtyTasks) > few {
 					t.Fatalf("step %d has changed %d tasks", steps, len(s.state.dirtyTasks))
 				}
 				if steps == 100*held {
-					t.Fatalf("%d tasks do not end", len(s.state.tasks.byID))
+					t.Fatalf("%d tasks do not end", len(s.state.tasks.ByID))
 				}
 				s.state.Settle()
-				s.state.Advance(s.state.Clock + g.rnd.Int64N(9*second))
+				s.state.Advance(s.state.Clock + g.rnd.Int64N(9*record.Second))
 				s.endOne(g.one(2))
 			}
 		})

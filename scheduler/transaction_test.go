@@ -9,6 +9,9 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func numberedNames(n int) (names []string) {
@@ -21,23 +24,23 @@ func numberedNames(n int) (names []string) {
 // sharingState returns a state with transactions and a worker.
 func sharingState() *State {
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Transactions})
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 8})
+	s.Step(&record.RaiseLevel{Level: since.Transactions})
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 8})
 	return s
 }
 
 // reportOf returns a report of the current attempt of a task.
-func (s *State) reportOf(id string, status Status, a *Access) *Complete {
+func (s *State) reportOf(id string, status record.Status, a *record.Access) *record.Complete {
 	t := s.Task(id)
-	return &Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch,
+	return &record.Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch,
 		BaseVersion: s.Stamp(t.Home()).Version, Status: status, Access: a}
 }
 
-func writeOf(namespace string, size int) Write {
-	return Write{Namespace: namespace, Delta: Delta{Put: []Item{{Key: "k", Value: make([]byte, size)}}}}
+func writeOf(namespace string, size int) record.Write {
+	return record.Write{Namespace: namespace, Delta: record.Delta{Put: []record.Item{{Key: "k", Value: make([]byte, size)}}}}
 }
 
-func wantRefusal(t *testing.T, x *TaskRecord, code Code, text string) {
+func wantRefusal(t *testing.T, x *record.Task, code record.Code, text string) {
 	t.Helper()
 	if is, detail := x.Refusal(); is != code || !strings.Contains(detail, text) {
 		t.Errorf("task %s is %s %q, want %v %q", x.ID, x.State, x.Causes, code, text)
@@ -46,28 +49,28 @@ func wantRefusal(t *testing.T, x *TaskRecord, code Code, text string) {
 
 func TestImportLimits(t *testing.T) {
 	s := sharingState()
-	with := func(names ...string) *TaskOptions { return &TaskOptions{Sharing: importing(nil, names)} }
-	submitted(t, s, Submit{ID: "t", Options: with(numberedNames(MaxImports + 1)...)}, Limit, fmt.Sprint(MaxImports))
-	submitted(t, s, Submit{ID: "t", Options: with("a/b")}, Invalid, "not a valid name")
-	submitted(t, s, Submit{ID: "t", Namespace: "a", Options: with("a")}, Invalid, "cannot import it")
-	submitted(t, s, Submit{ID: "t", Options: &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "a"}, {Name: "a"}}}}}, Invalid, "not sorted")
-	submitted(t, s, Submit{ID: "t", Namespace: "a", Kind: Drop, Options: with("b")}, Invalid, "do not suit")
-	submitted(t, s, Submit{ID: "t", Namespace: "a", Kind: Commit, Options: with("b")}, Invalid, "do not suit")
-	submitted(t, s, Submit{ID: "t", Kind: Commit}, Invalid, "do not suit")
-	submitted(t, s, Submit{ID: "t", Options: with(numberedNames(MaxImports)...)}, OK, "")
-	s.Step(s.reportOf("t", Incomplete, &Access{Reads: []Stamp{{Namespace: "more"}}}))
-	wantRefusal(t, s.Task("t"), Limit, fmt.Sprint(MaxImports))
+	with := func(names ...string) *record.TaskOptions { return &record.TaskOptions{Sharing: importing(nil, names)} }
+	submitted(t, s, record.Submit{ID: "t", Options: with(numberedNames(record.MaxImports + 1)...)}, record.Limit, fmt.Sprint(record.MaxImports))
+	submitted(t, s, record.Submit{ID: "t", Options: with("a/b")}, record.Invalid, "not a valid name")
+	submitted(t, s, record.Submit{ID: "t", Namespace: "a", Options: with("a")}, record.Invalid, "cannot import it")
+	submitted(t, s, record.Submit{ID: "t", Options: &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "a"}, {Name: "a"}}}}}, record.Invalid, "not sorted")
+	submitted(t, s, record.Submit{ID: "t", Namespace: "a", Kind: record.Drop, Options: with("b")}, record.Invalid, "do not suit")
+	submitted(t, s, record.Submit{ID: "t", Namespace: "a", Kind: record.Commit, Options: with("b")}, record.Invalid, "do not suit")
+	submitted(t, s, record.Submit{ID: "t", Kind: record.Commit}, record.Invalid, "do not suit")
+	submitted(t, s, record.Submit{ID: "t", Options: with(numberedNames(record.MaxImports)...)}, record.OK, "")
+	s.Step(s.reportOf("t", record.Incomplete, &record.Access{Reads: []record.Stamp{{Namespace: "more"}}}))
+	wantRefusal(t, s.Task("t"), record.Limit, fmt.Sprint(record.MaxImports))
 
-	submitted(t, s, Submit{ID: "malformed", Kind: Commit, Body: []byte{9}, Options: with("a")}, OK, "")
-	wantRefusal(t, s.Task("malformed"), Invalid, "malformed")
+	submitted(t, s, record.Submit{ID: "malformed", Kind: record.Commit, Body: []byte{9}, Options: with("a")}, record.OK, "")
+	wantRefusal(t, s.Task("malformed"), record.Invalid, "malformed")
 
-	s.namespaces.byName["full"] = &NamespaceRecord{Name: "full", tasks: make([]*TaskRecord, MaxNamespaceQueue)}
-	submitted(t, s, Submit{ID: "writer", Options: with("full")}, Limit, "wait in namespace full")
-	submitted(t, s, Submit{ID: "sender", Options: &TaskOptions{Sharing: importing([]string{"full"}, nil)}}, OK, "")
-	report := s.reportOf("sender", Success, &Access{Writes: []Write{writeOf("a", 1)}})
-	report.Submits = []*Submit{{ID: "message", Namespace: "full", Kind: Run}}
+	s.namespaces.ByName["full"] = &record.Namespace{Name: "full", Tasks: make([]*record.Task, record.MaxNamespaceQueue)}
+	submitted(t, s, record.Submit{ID: "writer", Options: with("full")}, record.Limit, "wait in namespace full")
+	submitted(t, s, record.Submit{ID: "sender", Options: &record.TaskOptions{Sharing: importing([]string{"full"}, nil)}}, record.OK, "")
+	report := s.reportOf("sender", record.Success, &record.Access{Writes: []record.Write{writeOf("a", 1)}})
+	report.Submits = []*record.Submit{{ID: "message", Namespace: "full", Kind: record.Run}}
 	s.Step(report)
-	wantRefusal(t, s.Task("sender"), Limit, "undelivered messages")
+	wantRefusal(t, s.Task("sender"), record.Limit, "undelivered messages")
 	if s.Namespace("a") != nil {
 		t.Error("the sender has failed, but its write took effect")
 	}
@@ -76,28 +79,28 @@ func TestImportLimits(t *testing.T) {
 // TestWriteLimits checks that a transaction changes nothing if its second write is refused.
 func TestWriteLimits(t *testing.T) {
 	for _, c := range []struct {
-		write      Write
-		b          *NamespaceRecord
+		write      record.Write
+		b          *record.Namespace
 		namespaces int
-		code       Code
+		code       record.Code
 		text       string
 	}{
-		{write: writeOf("b", MaxChangeBytes/2), code: Limit, text: "the transaction changes"},
-		{write: writeOf("a", 1), code: Invalid, text: "not sorted"},
-		{write: writeOf("b/c", 1), code: Invalid, text: "not a valid name"},
-		{write: writeOf("b", 1), b: &NamespaceRecord{Name: "b", Items: MaxItems}, code: Limit, text: "items"},
-		{write: writeOf("b", 1), b: &NamespaceRecord{Name: "b", Bytes: MaxNamespaceBytes}, code: Limit, text: "would hold"},
-		{write: writeOf("b", 1), namespaces: firstMaxNamespaces - 1, code: Limit, text: "namespaces, which is the limit"},
+		{write: writeOf("b", record.MaxChangeBytes/2), code: record.Limit, text: "the transaction changes"},
+		{write: writeOf("a", 1), code: record.Invalid, text: "not sorted"},
+		{write: writeOf("b/c", 1), code: record.Invalid, text: "not a valid name"},
+		{write: writeOf("b", 1), b: &record.Namespace{Name: "b", Items: record.MaxItems}, code: record.Limit, text: "items"},
+		{write: writeOf("b", 1), b: &record.Namespace{Name: "b", Bytes: record.MaxNamespaceBytes}, code: record.Limit, text: "would hold"},
+		{write: writeOf("b", 1), namespaces: record.FirstMaxNamespaces - 1, code: record.Limit, text: "namespaces, which is the limit"},
 	} {
 		s := sharingState()
 		for _, name := range numberedNames(c.namespaces) {
-			s.namespaces.byName[name] = nil
+			s.namespaces.ByName[name] = nil
 		}
 		if c.b != nil {
-			s.namespaces.byName["b"] = c.b
+			s.namespaces.ByName["b"] = c.b
 		}
-		submitted(t, s, Submit{ID: "t"}, OK, "")
-		s.Step(s.reportOf("t", Success, &Access{Writes: []Write{writeOf("a", MaxChangeBytes/2), c.write}}))
+		submitted(t, s, record.Submit{ID: "t"}, record.OK, "")
+		s.Step(s.reportOf("t", record.Success, &record.Access{Writes: []record.Write{writeOf("a", record.MaxChangeBytes/2), c.write}}))
 		wantRefusal(t, s.Task("t"), c.code, c.text)
 		if s.Namespace("a") != nil {
 			t.Errorf("%s: the first write took effect", c.text)
@@ -107,62 +110,62 @@ func TestWriteLimits(t *testing.T) {
 
 func TestTransactionReportsAgainWithItsChunks(t *testing.T) {
 	s := sharingState()
-	submitted(t, s, Submit{ID: "t"}, OK, "")
-	report := s.reportOf("t", Success, &Access{Writes: []Write{writeOf("a", 1), {Namespace: "b", Delta: Delta{Put: []Item{{Key: "k", Manifest: manifestOf("x")}}}}}})
-	if r := s.Step(report); r.Code != Missing || s.namespaces.count() > 0 {
-		t.Fatalf("without the chunk: %+v, %d namespaces", r, s.namespaces.count())
+	submitted(t, s, record.Submit{ID: "t"}, record.OK, "")
+	report := s.reportOf("t", record.Success, &record.Access{Writes: []record.Write{writeOf("a", 1), {Namespace: "b", Delta: record.Delta{Put: []record.Item{{Key: "k", Manifest: manifestOf("x")}}}}}})
+	if r := s.Step(report); r.Code != record.Missing || s.namespaces.Count() > 0 {
+		t.Fatalf("without the chunk: %+v, %d namespaces", r, s.namespaces.Count())
 	}
-	s.Step(&Upload{Hash: chunk.HashOf([]byte("x")), Bytes: []byte("x")})
-	if r := s.Step(report); r.Code != OK || s.namespaces.count() != 2 {
-		t.Fatalf("with the chunk: %+v, %d namespaces", r, s.namespaces.count())
+	s.Step(&record.Upload{Hash: chunk.HashOf([]byte("x")), Bytes: []byte("x")})
+	if r := s.Step(report); r.Code != record.OK || s.namespaces.Count() != 2 {
+		t.Fatalf("with the chunk: %+v, %d namespaces", r, s.namespaces.Count())
 	}
 }
 
 func TestBlockedLimit(t *testing.T) {
 	s := sharingState()
-	ids := numberedNames(MaxBlocked + 1)
+	ids := numberedNames(active.MaxBlocked + 1)
 	for _, id := range ids {
-		submitted(t, s, Submit{ID: id, Namespace: "a"}, OK, "")
-		s.Step(s.reportOf(id, Blocked, nil))
+		submitted(t, s, record.Submit{ID: id, Namespace: "a"}, record.OK, "")
+		s.Step(s.reportOf(id, record.Blocked, nil))
 	}
-	wantRefusal(t, s.Task(ids[MaxBlocked]), Limit, "wait for a change of namespace a")
-	s.Step((&Access{Writes: []Write{writeOf("a", 1)}}).CommitTask("change"))
-	if n := s.Namespace("a").Queue(); n != MaxBlocked || s.Head("a").ID != ids[0] {
+	wantRefusal(t, s.Task(ids[active.MaxBlocked]), record.Limit, "wait for a change of namespace a")
+	s.Step((&record.Access{Writes: []record.Write{writeOf("a", 1)}}).CommitTask("change"))
+	if n := s.Namespace("a").Queue(); n != active.MaxBlocked || s.Head("a").ID != ids[0] {
 		t.Errorf("the change has woken %d tasks, first %s", n, s.Head("a").ID)
 	}
 }
 
 func TestPatternsLimitImports(t *testing.T) {
 	s := newSecuredState(t)
-	bob := s.create(Grant{Name: "bob", Role: RoleAdmin, Namespaces: []string{"b*"}, Queues: allNames}, 0)
-	s.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 8})
-	reader := func(id, name string) *Submit {
-		return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Sharing: importing([]string{name}, nil)}}
+	bob := s.create(record.Grant{Name: "bob", Role: record.RoleAdmin, Namespaces: []string{"b*"}, Queues: allNames}, 0)
+	s.want(record.OK, "", &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 8})
+	reader := func(id, name string) *record.Submit {
+		return &record.Submit{ID: id, Kind: record.Run, Options: &record.TaskOptions{Sharing: importing([]string{name}, nil)}}
 	}
-	read, write := &Access{Reads: []Stamp{{Namespace: "a"}}}, &Access{Writes: []Write{writeOf("a", 1)}}
-	s.want(Denied, bob, reader("x", "a"))
-	s.want(Denied, bob, read.CommitTask("x"))
-	s.want(Denied, bob, write.CommitTask("x"))
-	s.want(Denied, bob, &PutSchedule{Name: "x", CatchUp: CatchUpNone, Next: second, Task: reader("", "a")})
+	read, write := &record.Access{Reads: []record.Stamp{{Namespace: "a"}}}, &record.Access{Writes: []record.Write{writeOf("a", 1)}}
+	s.want(record.Denied, bob, reader("x", "a"))
+	s.want(record.Denied, bob, read.CommitTask("x"))
+	s.want(record.Denied, bob, write.CommitTask("x"))
+	s.want(record.Denied, bob, &record.PutSchedule{Name: "x", CatchUp: record.CatchUpNone, Next: record.Second, Task: reader("", "a")})
 
-	for status, a := range map[Status]*Access{Incomplete: read, Blocked: read, Success: write} {
+	for status, a := range map[record.Status]*record.Access{record.Incomplete: read, record.Blocked: read, record.Success: write} {
 		id := fmt.Sprint("discovers", status)
-		s.want(OK, bob, reader(id, "b"))
-		s.want(OK, "", s.state.reportOf(id, status, a))
-		wantRefusal(t, s.state.Task(id), Denied, "namespace")
-		if s.state.Task(id).uses("a") {
+		s.want(record.OK, bob, reader(id, "b"))
+		s.want(record.OK, "", s.state.reportOf(id, status, a))
+		wantRefusal(t, s.state.Task(id), record.Denied, "namespace")
+		if s.state.Task(id).Uses("a") {
 			t.Errorf("a retry of %s would get namespace a", id)
 		}
 	}
-	s.want(OK, bob, &Submit{ID: "undeclared", Kind: Commit, Body: write.AppendTo(nil), Options: reader("", "b").Options})
-	wantRefusal(t, s.state.Task("undeclared"), Denied, "namespace")
+	s.want(record.OK, bob, &record.Submit{ID: "undeclared", Kind: record.Commit, Body: write.AppendTo(nil), Options: reader("", "b").Options})
+	wantRefusal(t, s.state.Task("undeclared"), record.Denied, "namespace")
 
-	s.want(OK, bob, reader("parent", "b"))
-	s.want(OK, "", s.state.reportOf("parent", Incomplete, &Access{Reads: []Stamp{{Namespace: "b2"}}}))
-	if x := s.state.Task("parent"); x.State != Running || !x.uses("b2") {
+	s.want(record.OK, bob, reader("parent", "b"))
+	s.want(record.OK, "", s.state.reportOf("parent", record.Incomplete, &record.Access{Reads: []record.Stamp{{Namespace: "b2"}}}))
+	if x := s.state.Task("parent"); x.State != record.Running || !x.Uses("b2") {
 		t.Errorf("after discovering a namespace of its token the task is %s %q", x.State, x.Causes)
 	}
-	wantRefusal(t, s.succeed("parent", reader("child", "a")), Denied, "namespace")
+	wantRefusal(t, s.succeed("parent", reader("child", "a")), record.Denied, "namespace")
 	if s.state.Namespace("a") != nil {
 		t.Error("namespace a was written")
 	}
@@ -170,16 +173,16 @@ func TestPatternsLimitImports(t *testing.T) {
 
 // TestStampsNeverRepeat drops and creates namespaces while the clock stands still or creeps.
 func TestStampsNeverRepeat(t *testing.T) {
-	s, seen := sharingState(), map[Stamp]bool{}
+	s, seen := sharingState(), map[record.Stamp]bool{}
 	for i := range 40 {
-		s.Advance(second + int64(i*i/32))
-		s.Step((&Access{Writes: []Write{writeOf("a", 1), writeOf("b", 1)}}).CommitTask(fmt.Sprint("create", i)))
+		s.Advance(record.Second + int64(i*i/32))
+		s.Step((&record.Access{Writes: []record.Write{writeOf("a", 1), writeOf("b", 1)}}).CommitTask(fmt.Sprint("create", i)))
 		for _, name := range []string{"a", "b"} {
 			if x := s.Stamp(name); x.Version != 1 || seen[x] {
 				t.Fatalf("round %d has the stamp %+v", i, x)
 			}
 			seen[s.Stamp(name)] = true
-			submitted(t, s, Submit{ID: fmt.Sprint("drop", name, i), Namespace: name, Kind: Drop}, OK, "")
+			submitted(t, s, record.Submit{ID: fmt.Sprint("drop", name, i), Namespace: name, Kind: record.Drop}, record.OK, "")
 			s = mustLoad(s.settled())
 		}
 	}
@@ -189,20 +192,20 @@ func TestStampsNeverRepeat(t *testing.T) {
 func TestOneNamespaceKeepsItsRecords(t *testing.T) {
 	records := func(level uint64) plainRecords {
 		s := mustLoad(plainRecords{})
-		s.Advance(second)
-		s.Step(&RaiseLevel{level})
-		s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-		submitted(t, s, Submit{ID: "done", Namespace: "a"}, OK, "")
-		submitted(t, s, Submit{ID: "live", Namespace: "a"}, OK, "")
-		report := s.reportOf("done", Success, nil)
+		s.Advance(record.Second)
+		s.Step(&record.RaiseLevel{Level: level})
+		s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+		submitted(t, s, record.Submit{ID: "done", Namespace: "a"}, record.OK, "")
+		submitted(t, s, record.Submit{ID: "live", Namespace: "a"}, record.OK, "")
+		report := s.reportOf("done", record.Success, nil)
 		report.Delta = writeOf("a", 1).Delta
 		s.Step(report)
 		all := s.settled()
 		delete(all, "m") // has the level
 		return all
 	}
-	was, is := records(FirstLevel), records(Transactions)
-	if !maps.EqualFunc(was, is, bytes.Equal) || is["t/done"][0] != recordVersion || is["q/live"][0] != recordVersion {
+	was, is := records(record.FirstLevel), records(since.Transactions)
+	if !maps.EqualFunc(was, is, bytes.Equal) || is["t/done"][0] != record.RecordVersion || is["q/live"][0] != record.RecordVersion {
 		t.Errorf("the records are\n%q, at the first level\n%q", is, was)
 	}
 }
@@ -216,10 +219,10 @@ func TestSharingCommandsEncode(t *testing.T) {
 		c := g.command()
 		b := c.AppendTo(nil)
 		in := wire.NewReader(b)
-		if again, err := DecodeCommand(in); err != nil || in.Done() != nil || !bytes.Equal(again.AppendTo(nil), b) {
+		if again, err := record.DecodeCommand(in); err != nil || in.Done() != nil || !bytes.Equal(again.AppendTo(nil), b) {
 			t.Fatalf("%+v is decoded as %+v: %v", c, again, err)
 		}
-		if _, err := DecodeCommand(wire.NewReader(b[:g.rnd.IntN(len(b))])); err == nil {
+		if _, err := record.DecodeCommand(wire.NewReader(b[:g.rnd.IntN(len(b))])); err == nil {
 			t.Fatalf("a part of %+v is a command", c)
 		}
 		s.Step(c)

@@ -3,6 +3,8 @@ package scheduler
 import (
 	"fmt"
 	"strings"
+
+	"farm/scheduler/record"
 )
 
 // The transcripts have these further commands and words for objects:
@@ -19,24 +21,24 @@ import (
 //	explain ID ...                      show the version of calls, who has heard of their end, and remarks on timers
 
 // objectCommand returns one of these commands, or nil.
-func (p *player) objectCommand(name string) Command {
+func (p *player) objectCommand(name string) record.Command {
 	f := p.f
 	switch f.words[0] {
 	case "secure":
 		return secureAtOnce
 	case "token":
-		c := &CreateToken{Grant: Grant{Name: name, Key: testKey(name), Role: RoleCall, Namespaces: allNames, Queues: allNames, Handlers: allNames}}
+		c := &record.CreateToken{Grant: record.Grant{Name: name, Key: testKey(name), Role: record.RoleCall, Namespaces: allNames, Queues: allNames, Handlers: allNames}}
 		if f.has("run") {
-			c.Role = RoleRun
+			c.Role = record.RoleRun
 		}
 		return c
 	case "deploy":
 		return p.deploy(strings.Split(name, ","))
 	case "undeploy":
-		return &RemoveDeployment{Pattern: name, Force: f.has("force")}
+		return &record.RemoveDeployment{Pattern: name, Force: f.has("force")}
 	case "call":
 		c := methodCall(name, f.text("ns", ""), f.text("method", ""), "")
-		c.Delay = f.number("delay", 0) * second
+		c.Delay = f.number("delay", 0) * record.Second
 		if f.has("detached") {
 			p.s.SetDetached(c)
 		}
@@ -45,15 +47,15 @@ func (p *player) objectCommand(name string) Command {
 	return nil
 }
 
-func (p *player) withToken(c Command) Command {
+func (p *player) withToken(c record.Command) record.Command {
 	if name := p.f.text("token", ""); name != "" {
-		return WithToken(TokenID(name, testKey(name)), c)
+		return record.WithToken(record.TokenID(name, testKey(name)), c)
 	}
 	return c
 }
 
-func (p *player) deploy(patterns []string) Command {
-	var parts []Deploy
+func (p *player) deploy(patterns []string) record.Command {
+	var parts []record.Deploy
 	for _, word := range patterns {
 		pattern, receiver, _ := strings.Cut(word, "=")
 		c := deployCommand(pattern, p.f.text("code", ""), 0)
@@ -63,7 +65,7 @@ func (p *player) deploy(patterns []string) Command {
 				c.Deployment.Methods = append(c.Deployment.Methods, method)
 			}
 		}
-		if narrow := p.f.text("widens", ""); matches(pattern, narrow) {
+		if narrow := p.f.text("widens", ""); record.Matches(pattern, narrow) {
 			c.Widens, pattern = narrow, narrow
 		}
 		if present := p.s.DeploymentOf(pattern); present != nil {
@@ -76,20 +78,20 @@ func (p *player) deploy(patterns []string) Command {
 }
 
 // addMessages adds the timers, the request and the removal of a method to its report.
-func (p *player) addMessages(c *Complete) {
+func (p *player) addMessages(c *record.Complete) {
 	t := p.s.Task(c.Task)
 	c.Removes = p.f.has("removes")
 	if p.f.has("remind") {
 		c.Submits = append(c.Submits, timer(t.ID+"/t", t.Namespace))
 	}
 	if name := p.f.text("timer", ""); name != "" {
-		c.setTimer(t.ID+"/n", t.Namespace, name)
+		setTimer(c, t.ID+"/n", t.Namespace, name)
 	}
 	if name := p.f.text("untimer", ""); name != "" {
-		c.Timers = append(c.Timers, TimerChange{Name: name})
+		c.Timers = append(c.Timers, record.TimerChange{Name: name})
 	}
 	if receiver := p.f.text("ask", ""); receiver != "" {
-		c.ask(t.ID+"/q", t.Namespace, receiver)
+		ask(c, t.ID+"/q", t.Namespace, receiver)
 	}
 }
 
@@ -110,9 +112,9 @@ func (p *player) explain() (out []string) {
 		if v := t.RanVersion(); v > 0 {
 			text += fmt.Sprint(" in version ", v)
 		}
-		if t.State == Failed {
+		if t.State == record.Failed {
 			heard, final := t.Heard()
-			text += fmt.Sprintf(", parked %t, heard %t, final %t", t.parked(), heard, final)
+			text += fmt.Sprintf(", parked %t, heard %t, final %t", t.Parked(), heard, final)
 		}
 		if remark := t.TimerRemark(); remark != "" {
 			text += ": " + remark

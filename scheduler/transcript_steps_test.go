@@ -1,6 +1,10 @@
 package scheduler
 
-import "fmt"
+import (
+	"fmt"
+
+	"farm/scheduler/record"
+)
 
 // loopCommand returns the commands of a transcript for steps and loops, or nil:
 //
@@ -13,22 +17,22 @@ import "fmt"
 //	drafts NS ...                           show the drafts that the running tasks of namespaces continue
 //	complete @NS                            report the first task in the line of a namespace
 //	complete ID [nodraft=CAUSE]             the worker lacks the draft; by default it names the assigned one
-func (p *player) loopCommand(id string) Command {
+func (p *player) loopCommand(id string) record.Command {
 	switch f := p.f; f.words[0] {
 	case "loop":
-		c := &OpenStep{ID: id, Group: f.list("group"), Rounds: uint64(f.number("rounds", 1)), Resume: f.has("resume"),
-			StoreEvery: f.number("every", 0) * second, Task: &Submit{Kind: Run}}
+		c := &record.OpenStep{ID: id, Group: f.list("group"), Rounds: uint64(f.number("rounds", 1)), Resume: f.has("resume"),
+			StoreEvery: f.number("every", 0) * record.Second, Task: &record.Submit{Kind: record.Run}}
 		if f.has("ordinary") {
-			c.StoreEvery = shortestRound
+			c.StoreEvery = record.ShortestRound
 		}
 		return c
 	case "step":
-		return &OpenStep{ID: id, Group: f.list("group")}
+		return &record.OpenStep{ID: id, Group: f.list("group")}
 	case "halt":
 		if f.has("cut") {
-			return &ChangeStep{ID: id, Change: CutRound}
+			return &record.ChangeStep{ID: id, Change: record.CutRound}
 		}
-		return &ChangeStep{ID: id, Change: StopStep}
+		return &record.ChangeStep{ID: id, Change: record.StopStep}
 	}
 	return nil
 }
@@ -36,7 +40,7 @@ func (p *player) loopCommand(id string) Command {
 func (p *player) showRounds() []string {
 	x := p.s.StepDetails(p.f.words[1], nil)
 	out := []string{fmt.Sprintf("%s after %d of %d rounds, with %d cells, %d messages and %d failures", x.State, x.Done, x.Rounds, x.Cells, x.Messages, x.Failures)}
-	if x.StoreEvery > shortestRound {
+	if x.StoreEvery > record.ShortestRound {
 		out = append(out, fmt.Sprintf("newest round %d, storing %t, %d losses", x.RunningRound, x.Storing, x.Losses))
 	}
 	if x.LossesInRow > 0 {
@@ -49,8 +53,8 @@ func (p *player) showRounds() []string {
 }
 
 func (p *player) showSeats() (out []string) {
-	for _, k := range p.s.steps.open[p.f.words[1]].foothold.seats {
-		out = append(out, fmt.Sprintf("%s: %d slots against a lower priority, %d against its own", k.worker, k.slots, k.share))
+	for _, k := range p.s.steps.Open[p.f.words[1]].Foothold.Seats {
+		out = append(out, fmt.Sprintf("%s: %d slots against a lower priority, %d against its own", k.Worker, k.Slots, k.Share))
 	}
 	if out == nil {
 		return []string{"none"}
@@ -74,12 +78,12 @@ func (p *player) showDrafts() (out []string) {
 }
 
 // addDraft lets a report name the draft of its task, or the loss of that draft.
-func (p *player) addDraft(c *Complete) {
-	if t := p.s.Task(c.Task); t != nil && t.State == Running {
+func (p *player) addDraft(c *record.Complete) {
+	if t := p.s.Task(c.Task); t != nil && t.State == record.Running {
 		d := p.s.DraftOf(t)
 		c.Stretch, c.Draft = d.Stretch, d.Count
 	}
 	if cause := p.f.text("nodraft", ""); cause != "" {
-		c.Status, c.Cause = DraftLost, cause
+		c.Status, c.Cause = record.DraftLost, cause
 	}
 }

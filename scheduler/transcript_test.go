@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
+	"farm/scheduler/record"
 )
 
 var update = flag.Bool("update", false, "write the transcripts as the state makes them")
@@ -84,7 +85,7 @@ func TestTranscripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p := &player{s: mustLoad(plainRecords{}), t: t, reads: map[string][]Stamp{}}
+			p := &player{s: mustLoad(plainRecords{}), t: t, reads: map[string][]record.Stamp{}}
 			is := p.play(string(was))
 			if *update {
 				if err := os.WriteFile(file, []byte(is), 0o644); err != nil {
@@ -107,7 +108,7 @@ type player struct {
 	t *testing.T
 	f fields
 
-	reads map[string][]Stamp // by task
+	reads map[string][]record.Stamp // by task
 }
 
 // fields are the words of a command line.
@@ -153,10 +154,10 @@ func (f fields) list(key string) []string {
 	return nil
 }
 
-func (f fields) items(key string) (items []Item) {
+func (f fields) items(key string) (items []record.Item) {
 	for _, w := range f.list(key) {
 		k, v, has := strings.Cut(w, ":")
-		it := Item{Key: k}
+		it := record.Item{Key: k}
 		if has {
 			it.Value = []byte(v)
 		}
@@ -191,7 +192,7 @@ func (p *player) do() (out []string) {
 		if err != nil {
 			p.t.Fatal(err)
 		}
-		p.s.Advance(int64(n * float64(second)))
+		p.s.Advance(int64(n * float64(record.Second)))
 		return p.take()
 	case "show":
 		for _, name := range p.f.words[1:] {
@@ -201,13 +202,13 @@ func (p *player) do() (out []string) {
 	case "health":
 		for _, id := range p.f.words[1:] {
 			for _, a := range p.s.SetAsideFor(p.s.Worker(id)) {
-				out = append(out, fmt.Sprintf("%s is set aside for %s until %d: task %s, %s", id, a.Work, a.Until/second, a.Task, a.Cause))
+				out = append(out, fmt.Sprintf("%s is set aside for %s until %d: task %s, %s", id, a.Work, a.Until/record.Second, a.Task, a.Cause))
 			}
 		}
 		return out
 	case "history":
 		for _, v := range p.s.History(p.f.words[1]) {
-			out = append(out, fmt.Sprintf("version %d at %v by %s, %d changed, restorable %v", v.Number, float64(v.Made)/float64(second), v.Task, v.Changed, v.Restorable))
+			out = append(out, fmt.Sprintf("version %d at %v by %s, %d changed, restorable %v", v.Number, float64(v.Made)/float64(record.Second), v.Task, v.Changed, v.Restorable))
 		}
 		return out
 	case "read":
@@ -218,11 +219,11 @@ func (p *player) do() (out []string) {
 	case "parts":
 		return p.parts()
 	case "files":
-		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", MaxFileBytes-p.s.FileSpace().Room(), len(p.s.blobs.files.spares), p.s.blobs.files.spareBytes)}
+		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", record.MaxFileBytes-p.s.FileSpace().Room(), len(p.s.blobs.Files.Spares), p.s.blobs.Files.SpareBytes)}
 	case "queues":
 		return p.queues()
 	case "next":
-		return []string{fmt.Sprint(float64(p.s.NextDeadline()) / float64(second))}
+		return []string{fmt.Sprint(float64(p.s.NextDeadline()) / float64(record.Second))}
 	case "why":
 		for _, id := range p.f.words[1:] {
 			out = append(out, id+": "+p.s.WaitsFor(p.s.Task(id)))
@@ -230,7 +231,7 @@ func (p *player) do() (out []string) {
 		return out
 	case "upload":
 		for _, text := range strings.Split(p.f.words[1], ",") {
-			r := p.s.Step(&Upload{Owner: p.f.text("owner", ""), Hash: chunk.HashOf([]byte(text)), Bytes: []byte(text)})
+			r := p.s.Step(&record.Upload{Owner: p.f.text("owner", ""), Hash: chunk.HashOf([]byte(text)), Bytes: []byte(text)})
 			out = append(out, fmt.Sprintf("%s %s", text, r.Code))
 		}
 		return append(out, p.s.take()...)
@@ -258,7 +259,7 @@ func (p *player) do() (out []string) {
 	return append([]string{answer}, p.take()...)
 }
 
-func (p *player) command() Command {
+func (p *player) command() record.Command {
 	f := p.f
 	name := ""
 	if len(f.words) > 1 {
@@ -277,19 +278,19 @@ func (p *player) command() Command {
 	inc = uint64(f.number("inc", int64(inc)))
 	switch f.words[0] {
 	case "up":
-		return &WorkerUp{Worker: name, Incarnation: inc, Slots: uint32(f.number("slots", 1)), Has: f.list("has"), Offer: f.offer(), Held: p.attempts(f.list("held"))}
+		return &record.WorkerUp{Worker: name, Incarnation: inc, Slots: uint32(f.number("slots", 1)), Has: f.list("has"), Offer: f.offer(), Held: p.attempts(f.list("held"))}
 	case "order":
-		return &OrderWorker{Worker: name, Order: map[string]WorkerOrder{"drain": OrderDrain, "use": OrderUse, "stop": OrderStop}[f.words[2]]}
+		return &record.OrderWorker{Worker: name, Order: map[string]record.WorkerOrder{"drain": record.OrderDrain, "use": record.OrderUse, "stop": record.OrderStop}[f.words[2]]}
 	case "host":
-		return &WorkerHost{Worker: name, Incarnation: inc, Host: uint64(f.number("hash", 0))}
+		return &record.WorkerHost{Worker: name, Incarnation: inc, Host: uint64(f.number("hash", 0))}
 	case "offer":
-		return &WorkerOffers{Worker: name, Incarnation: inc, Offer: f.offer()}
+		return &record.WorkerOffers{Worker: name, Incarnation: inc, Offer: f.offer()}
 	case "lost":
-		return &WorkerLost{Worker: name, Incarnation: inc, Began: p.attempts(f.list("began")), Guess: f.has("guess"), Cause: "no heartbeat"}
+		return &record.WorkerLost{Worker: name, Incarnation: inc, Began: p.attempts(f.list("began")), Guess: f.has("guess"), Cause: "no heartbeat"}
 	case "drain", "undrain":
-		return &DrainWorker{Worker: name, Drain: f.words[0] == "drain"}
+		return &record.DrainWorker{Worker: name, Drain: f.words[0] == "drain"}
 	case "slots":
-		return &WorkerSlots{Worker: name, Incarnation: inc, Slots: uint32(f.number("slots", 0))}
+		return &record.WorkerSlots{Worker: name, Incarnation: inc, Slots: uint32(f.number("slots", 0))}
 	case "submit":
 		return p.submit(name)
 	case "complete":
@@ -297,56 +298,56 @@ func (p *player) command() Command {
 	case "commit":
 		return p.access(name).CommitTask(name)
 	case "reserve":
-		return Reserve(name, f.words[2:])
+		return record.Reserve(name, f.words[2:])
 	case "return":
-		return &Return{Worker: name, Incarnation: inc, Attempts: p.attempts(f.words[2:])}
+		return &record.Return{Worker: name, Incarnation: inc, Attempts: p.attempts(f.words[2:])}
 	case "cancel":
-		return &Cancel{ID: name}
+		return &record.Cancel{ID: name}
 	case "open":
-		return &OpenJob{ID: name, Fold: f.text("fold", ""), Ordered: f.has("ordered"), Work: f.text("work", ""), Attached: f.attachments()}
+		return &record.OpenJob{ID: name, Fold: f.text("fold", ""), Ordered: f.has("ordered"), Work: f.text("work", ""), Attached: f.attachments()}
 	case "schedule":
-		return &PutSchedule{Name: name, CatchUp: CatchUpNone, Next: Retention * 1000, Replace: true, Task: p.submit("").(*Submit)}
+		return &record.PutSchedule{Name: name, CatchUp: record.CatchUpNone, Next: record.Retention * 1000, Replace: true, Task: p.submit("").(*record.Submit)}
 	case "unschedule":
-		return &ChangeSchedule{Name: name, Change: Remove}
+		return &record.ChangeSchedule{Name: name, Change: record.Remove}
 	case "run":
-		return &ChangeSchedule{Name: name, Change: RunNow, ID: "1"}
+		return &record.ChangeSchedule{Name: name, Change: record.RunNow, ID: "1"}
 	case "seal":
-		return &SealJob{ID: name, Total: uint64(f.number("total", 0))}
+		return &record.SealJob{ID: name, Total: uint64(f.number("total", 0))}
 	case "stop":
-		return &CancelJob{ID: name}
+		return &record.CancelJob{ID: name}
 	case "unjob":
-		return &RemoveJob{ID: name}
+		return &record.RemoveJob{ID: name}
 	case "limit":
-		return &LimitJob{ID: name, Concurrency: uint32(f.number("conc", 0))}
+		return &record.LimitJob{ID: name, Concurrency: uint32(f.number("conc", 0))}
 	case "attend":
-		return &AttendJob{ID: name, Attendance: Attendance(f.number("as", 0))}
+		return &record.AttendJob{ID: name, Attendance: record.Attendance(f.number("as", 0))}
 	case "speculation":
-		return &SpeculateJob{ID: name, Mode: SpeculationMode(slices.Index([]string{"cells", "always", "never"}, f.words[2]))}
+		return &record.SpeculateJob{ID: name, Mode: record.SpeculationMode(slices.Index([]string{"cells", "always", "never"}, f.words[2]))}
 	case "replace":
 		return p.replace(name)
 	case "queue":
 		return p.setQueue(name)
 	case "retry":
-		return &Retry{ID: name, Selected: f.has("selected")}
+		return &record.Retry{ID: name, Selected: f.has("selected")}
 	case "discard":
-		return &RemoveTask{ID: name}
+		return &record.RemoveTask{ID: name}
 	case "level":
-		return &RaiseLevel{Level: uint64(f.number("to", NewestLevel))}
+		return &record.RaiseLevel{Level: uint64(f.number("to", record.NewestLevel))}
 	case "tick":
-		return &Tick{}
+		return &record.Tick{}
 	}
 	p.t.Fatalf("what is %v", f.words)
 	return nil
 }
 
-func (p *player) change() Delta {
-	c := Delta{Put: p.f.items("put"), Delete: p.f.list("del"), Require: p.f.items("require")}
+func (p *player) change() record.Delta {
+	c := record.Delta{Put: p.f.items("put"), Delete: p.f.list("del"), Require: p.f.items("require")}
 	if v := p.f.number("when", -1); v >= 0 {
 		c.At = uint64(v) + 1
 	}
 	for _, w := range p.f.list("parts") {
 		k, list, _ := strings.Cut(w, ":")
-		c.Put = append(c.Put, Item{Key: k, Manifest: manifestOf(list)})
+		c.Put = append(c.Put, record.Item{Key: k, Manifest: manifestOf(list)})
 	}
 	c.Sort()
 	return c
@@ -370,13 +371,13 @@ func (f fields) manifest(key string) *chunk.Manifest {
 	return nil
 }
 
-func (f fields) attachments() *Attachments {
-	a := &Attachments{Shared: f.manifest("shared"), Input: f.manifest("in")}
+func (f fields) attachments() *record.Attachments {
+	a := &record.Attachments{Shared: f.manifest("shared"), Input: f.manifest("in")}
 	for _, w := range f.list("program") {
 		arch, list, _ := strings.Cut(w, ":")
-		a.Program = append(a.Program, Executable{arch, *manifestOf(list)})
+		a.Program = append(a.Program, record.Executable{Arch: arch, Content: *manifestOf(list)})
 	}
-	if a.parts() == 0 {
+	if a.Parts() == 0 {
 		return nil
 	}
 	return a
@@ -386,10 +387,10 @@ func (f fields) attachments() *Attachments {
 func (p *player) parts() (out []string) {
 	p.s.rec.Scan("p/", "", func(k string, rec []byte) bool {
 		h := chunk.Hash([]byte(k[2:]))
-		c, _ := p.s.blobs.chunks.count(h)
-		text := fmt.Sprintf("%s: %d references", rec[1:], c.refs)
-		if l := p.s.blobs.chunks.leases[h]; l != nil {
-			text += fmt.Sprintf(", kept until %v for %q", float64(l.until)/float64(second), l.owner)
+		c, _ := p.s.blobs.Chunks.Count(h)
+		text := fmt.Sprintf("%s: %d references", rec[1:], c.Refs)
+		if l := p.s.blobs.Chunks.Leases[h]; l != nil {
+			text += fmt.Sprintf(", kept until %v for %q", float64(l.Until)/float64(record.Second), l.Owner)
 		}
 		out = append(out, text)
 		return true
@@ -399,46 +400,46 @@ func (p *player) parts() (out []string) {
 	return append(out, fmt.Sprintf("%d of %d bytes wait to be used", n, bytes))
 }
 
-func (p *player) submit(id string) Command {
+func (p *player) submit(id string) record.Command {
 	f := p.f
-	c := &Submit{ID: id, Namespace: f.text("ns", ""), Job: f.text("job", ""), Kind: Run, Retries: uint32(f.number("retries", 0)),
-		Inputs: uint64(f.number("inputs", 0)), Priority: int32(f.number("prio", 0)), Delay: f.number("delay", 0) * second, Body: make([]byte, f.number("body", 0)),
-		Options: &TaskOptions{Needs: f.list("needs"), Queue: f.text("queue", ""), Key: f.text("key", ""), Unique: f.unique()}}
+	c := &record.Submit{ID: id, Namespace: f.text("ns", ""), Job: f.text("job", ""), Kind: record.Run, Retries: uint32(f.number("retries", 0)),
+		Inputs: uint64(f.number("inputs", 0)), Priority: int32(f.number("prio", 0)), Delay: f.number("delay", 0) * record.Second, Body: make([]byte, f.number("body", 0)),
+		Options: &record.TaskOptions{Needs: f.list("needs"), Queue: f.text("queue", ""), Key: f.text("key", ""), Unique: f.unique()}}
 	c.Step = f.text("step", "")
 	o := c.Options
 	o.After = f.list("after")
 	if o.After != nil {
-		o.AfterWhen = AllFinished
+		o.AfterWhen = record.AllFinished
 	}
 	o.Requires, o.Work, o.Attached = f.requirements(), f.text("work", ""), f.attachments()
 	o.Sharing = importing(f.list("reads"), f.list("writes"))
-	o.Backoff, o.BackoffMax, o.Within = f.number("backoff", 0)*second, f.number("backoff", 0)*second, f.number("within", 0)*second
+	o.Backoff, o.BackoffMax, o.Within = f.number("backoff", 0)*record.Second, f.number("backoff", 0)*record.Second, f.number("within", 0)*record.Second
 	if first := f.number("input", -1); first >= 0 {
-		o.Span, c.Inputs = Span{uint64(first), 1}, 1
+		o.Span, c.Inputs = record.Span{First: uint64(first), Count: 1}, 1
 	}
 	switch {
 	case f.has("patch"):
 		x := p.change()
-		c.Kind, c.Body = Patch, x.Encode()
+		c.Kind, c.Body = record.Patch, x.Encode()
 		if x.HasChunks() {
-			c.Kind = PatchChunks
+			c.Kind = record.PatchChunks
 		}
 	case f.has("drop"):
-		c.Kind = Drop
+		c.Kind = record.Drop
 	case f.text("restore", "") != "":
-		c.Kind, c.Body = Restore, RestoreBody(uint64(f.number("restore", 0)))
+		c.Kind, c.Body = record.Restore, record.RestoreBody(uint64(f.number("restore", 0)))
 	case f.text("fork", "") != "":
-		c.Kind, c.Body = Fork, ForkBody(f.text("fork", ""))
+		c.Kind, c.Body = record.Fork, record.ForkBody(f.text("fork", ""))
 	}
 	return c
 }
 
-func (p *player) complete(id string) Command {
+func (p *player) complete(id string) record.Command {
 	f := p.f
 	if namespace, isHead := strings.CutPrefix(id, "@"); isHead {
 		id = p.s.Head(namespace).ID
 	}
-	c := &Complete{Task: id, Status: Success, Delta: p.change(), Outcome: make([]byte, f.number("out", 0)), Duration: f.number("took", 1000) * 1e6}
+	c := &record.Complete{Task: id, Status: record.Success, Delta: p.change(), Outcome: make([]byte, f.number("out", 0)), Duration: f.number("took", 1000) * 1e6}
 	if t := p.s.Task(id); t != nil {
 		c.Attempt, c.Worker, c.Incarnation, c.Epoch = t.Attempt, t.Worker, t.Incarnation, t.Epoch
 		if n := p.s.Namespace(t.Namespace); n != nil {
@@ -463,19 +464,19 @@ func (p *player) complete(id string) Command {
 	c.Files = f.manifest("files")
 	switch {
 	case f.text("fail", "") != "":
-		c.Status, c.Cause = Failure, f.text("fail", "")
+		c.Status, c.Cause = record.Failure, f.text("fail", "")
 	case f.text("wrong", "") != "":
-		c.Status, c.Cause = Permanent, f.text("wrong", "")
+		c.Status, c.Cause = record.Permanent, f.text("wrong", "")
 	case f.text("unfit", "") != "":
-		c.Status, c.Cause = Unfit, f.text("unfit", "")
+		c.Status, c.Cause = record.Unfit, f.text("unfit", "")
 	case f.text("disturbed", "") != "":
-		c.Status, c.Cause = Disturbed, f.text("disturbed", "")
+		c.Status, c.Cause = record.Disturbed, f.text("disturbed", "")
 	case f.text("elsewhere", "") != "":
-		c.Status, c.Cause = Elsewhere, f.text("elsewhere", "")
+		c.Status, c.Cause = record.Elsewhere, f.text("elsewhere", "")
 	case f.has("stopped"):
-		c.Status = Stopped
+		c.Status = record.Stopped
 	case f.text("snooze", "") != "":
-		c.Status, c.Wait = Snoozed, f.number("snooze", 0)*second
+		c.Status, c.Wait = record.Snoozed, f.number("snooze", 0)*record.Second
 	}
 	p.addAccess(c)
 	p.addMessages(c)
@@ -486,25 +487,25 @@ func (p *player) complete(id string) Command {
 		if strings.HasPrefix(child, "/") {
 			child = id + child
 		}
-		c.Submits = append(c.Submits, &Submit{ID: child, Namespace: ns, Job: job, Kind: Kind(f.number("kind", int64(Run)))})
+		c.Submits = append(c.Submits, &record.Submit{ID: child, Namespace: ns, Job: job, Kind: record.Kind(f.number("kind", int64(record.Run)))})
 	}
 	return c
 }
 
-func (p *player) replace(job string) Command {
-	c := &Replace{Job: job, Round: uint64(p.f.number("round", 1)), Task: p.f.text("task", ""), Last: !p.f.has("more")}
+func (p *player) replace(job string) record.Command {
+	c := &record.Replace{Job: job, Round: uint64(p.f.number("round", 1)), Task: p.f.text("task", ""), Last: !p.f.has("more")}
 	for _, id := range p.f.list("by") {
-		c.Items = append(c.Items, Replacement{ID: id, Body: []byte("again")})
+		c.Items = append(c.Items, record.Replacement{ID: id, Body: []byte("again")})
 	}
 	return c
 }
 
 // attempts reads a list of attempts. Each is written as TASK/NUMBER, or as TASK for the newest
 // attempt.
-func (p *player) attempts(words []string) (out []AttemptRef) {
+func (p *player) attempts(words []string) (out []record.AttemptRef) {
 	for _, w := range words {
 		task, number, given := strings.Cut(w, "/")
-		a := AttemptRef{Task: task}
+		a := record.AttemptRef{Task: task}
 		if t := p.s.Task(task); t != nil {
 			a.Number = t.Attempt
 		}
@@ -543,7 +544,7 @@ func (p *player) show(name string) string {
 		return text
 	}
 	if n := s.Namespace(name); n != nil {
-		text := fmt.Sprintf("namespace %s version %d, held by %q in epoch %d, %d of %d running:", n.Name, n.Version, n.Worker, n.Epoch, n.running, n.Queue())
+		text := fmt.Sprintf("namespace %s version %d, held by %q in epoch %d, %d of %d running:", n.Name, n.Version, n.Worker, n.Epoch, n.Running, n.Queue())
 		s.Items(name, 0, func(k string, v []byte, version uint64) { text += fmt.Sprintf(" %s=%s@%d", k, v, version) })
 		return text
 	}

@@ -3,185 +3,99 @@ package scheduler
 import (
 	"slices"
 
+	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/internal/workers"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-// Worker is a worker in the state.
-type Worker struct {
-	ID          string
-	Incarnation uint64
-	Node        string   // node to which it belongs, or empty
-	Slots       uint32   // attempts that it runs at the same time
-	Drain       bool     // gets no new tasks
-	Average     int64    // smoothed duration of an attempt in nanoseconds
-	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
-	By          string   // token of a worker machine; empty for other workers
-	// Patience is the longest wait for an attempt while the worker is silent, in nanoseconds. 0 means
-	// DefaultPatience, or no wait if the worker runs handlers.
-	Patience int64
-	Offer    Offer
-	Host     uint64 // equal for the workers of one machine; 0 if it is unknown
-	// DrainTimeout is the time that its attempts and stores have after SIGTERM. 0 means DefaultDrainTimeout.
-	DrainTimeout int64
-
-	awaited []AwaitedAttempt // see Silent; can have attempts that have ended
-	order   standingOrder    // as in workerList.orders
-
-	averages []poolAverage // sorted by pool
-
-	sprinters []*stepRecord // the loop of each member that sprints here, see countSprinters
-
-	tasks []*TaskRecord    // assigned tasks in no particular order
-	bytes int              // sum of their attemptBytes
-	place placement.Worker // see equip and workerList.changed
-	dirty bool
-
-	divides bool // the result of dividesSlots
-}
-
-// Busy returns the number of attempts that the worker may be running in its ordinary slots. Each
-// member of a sprint counts as one.
-func (w *Worker) Busy() int { return min(w.place.Load()+len(w.sprinters), int(w.Slots)) }
-
-// Assigned returns the number of attempts that are assigned to the worker.
-func (w *Worker) Assigned() int { return len(w.tasks) }
-
-func (w *Worker) addTask(t *TaskRecord) {
-	t.workerIndex = int32(len(w.tasks))
-	w.tasks = append(w.tasks, t)
-	w.bytes += t.attemptBytes()
-}
-
-func (w *Worker) removeTask(t *TaskRecord) {
-	last := len(w.tasks) - 1
-	moved := w.tasks[last]
-	w.tasks[t.workerIndex], moved.workerIndex = moved, t.workerIndex
-	w.tasks[last] = nil
-	w.tasks = w.tasks[:last]
-	w.bytes -= t.attemptBytes()
-}
-
-// has reports whether a task is assigned to the worker.
-func (w *Worker) has(t *TaskRecord) bool {
-	return int(t.workerIndex) < len(w.tasks) && w.tasks[t.workerIndex] == t
-}
-
-// equip sets the labels and handlers of a worker. placement.AddWorkers applies them.
-func (w *Worker) equip(has []string) {
-	w.Has = slices.Clone(has)
-	w.place.Owner, w.place.ID, w.place.Has = w, w.ID, w.Has
-	w.divides = w.dividesSlots()
-}
-
-func (w *Worker) capacity() placement.Capacity {
-	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain || w.Silent(), Away: w.Silent() && !w.Drain, Divides: w.divides}
-}
-
 // welcomeWorker registers a worker, and lets its lost attempts continue.
-func (s *State) welcomeWorker(c *WorkerUp) Result {
+func (s *State) welcomeWorker(c *record.WorkerUp) record.Result {
 	r := s.workerUp(c)
-	if (r.Code == OK || r.Code == Duplicate) && s.resumeHeld(c) {
-		r.Code = OK
+	if (r.Code == record.OK || r.Code == record.Duplicate) && s.resumeHeld(c) {
+		r.Code = record.OK
 	}
 	return r
 }
 
-func (s *State) workerUp(c *WorkerUp) Result {
-	if !ValidName(c.Worker) || c.Slots == 0 || c.Slots > MaxSlots || len(c.Node) > MaxIDBytes {
-		return refuse(Invalid, "the worker needs a valid name and 1 to %d slots", MaxSlots)
+func (s *State) workerUp(c *record.WorkerUp) record.Result {
+	if !record.ValidName(c.Worker) || c.Slots == 0 || c.Slots > record.MaxSlots || len(c.Node) > record.MaxIDBytes {
+		return record.Refuse(record.Invalid, "the worker needs a valid name and 1 to %d slots", record.MaxSlots)
 	}
-	if r := firstRefusal(propertiesAllowed("the worker has", c.Has, MaxHas), c.Offer.allowed(s.Level)); r.Code != OK {
+	if r := record.FirstRefusal(record.PropertiesAllowed("the worker has", c.Has, record.MaxHas), c.Offer.Allowed(s.Level)); r.Code != record.OK {
 		return r
 	}
-	w := s.workers.get(c.Worker)
+	w := s.workers.Get(c.Worker)
 	switch {
-	case s.workers.isStopped(c):
-		return refuse(Conflict, "an operator has stopped worker %s", c.Worker)
-	case w == nil && len(s.workers.list) >= maxWorkers(s.Level):
-		return refuse(Limit, "there are %d workers, which is the limit", len(s.workers.list))
+	case s.workers.IsStopped(c):
+		return record.Refuse(record.Conflict, "an operator has stopped worker %s", c.Worker)
+	case w == nil && len(s.workers.List) >= WorkerLimit(s.Level):
+		return record.Refuse(record.Limit, "there are %d workers, which is the limit", len(s.workers.List))
 	case w == nil:
-		w = &Worker{ID: c.Worker, Average: initialAverage}
-		s.workers.add(w)
+		w = &record.Worker{ID: c.Worker, Average: record.InitialAverage}
+		s.workers.Add(w)
 	case c.Incarnation == w.Incarnation:
-		return Result{Code: Duplicate}
+		return record.Result{Code: record.Duplicate}
 	case c.Incarnation < w.Incarnation:
-		return refuse(Stale, "worker %s has a newer incarnation, %d", c.Worker, w.Incarnation)
+		return record.Refuse(record.Stale, "worker %s has a newer incarnation, %d", c.Worker, w.Incarnation)
 	default:
 		s.loseWorker(w, nil, true, "the worker was started again")
-		w.Patience, w.awaited = 0, nil
-		s.health.setHost(w, 0)
+		w.Patience, w.Awaited = 0, nil
+		s.health.SetHost(w, 0)
 	}
 	w.Incarnation, w.Node, w.Slots = c.Incarnation, c.Node, c.Slots
-	s.workers.applyOrder(w)
-	w.equip(c.Has)
-	w.place.SeeksFolders = w.canSeekFolders(s.Level)
-	s.access.bindToToken(w, s.Level)
-	s.workers.changed(w)
-	s.workers.setOffer(w, c.Offer)
-	s.placement.AddWorkers(&w.place)
-	if c.Host != 0 && s.Level >= SickMachines {
-		s.health.setHost(w, c.Host)
+	s.workers.ApplyOrder(w)
+	w.Equip(c.Has)
+	w.Place.SeeksFolders = w.CanSeekFolders(s.Level)
+	s.access.BindToToken(w, s.Level)
+	s.workers.Changed(w)
+	s.workers.SetOffer(w, c.Offer)
+	s.placement.AddWorkers(&w.Place)
+	if c.Host != 0 && s.Level >= since.SickMachines {
+		s.health.SetHost(w, c.Host)
 	}
 	s.offerWholeLifetime(w)
-	s.holders.countReturnedSprinters(w)
-	return Result{Code: OK}
+	s.holders.CountReturnedSprinters(w)
+	return record.Result{Code: record.OK}
 }
 
-func (s *State) workerLost(c *WorkerLost) Result {
-	w := s.workers.get(c.Worker)
+func (s *State) workerLost(c *record.WorkerLost) record.Result {
+	w := s.workers.Get(c.Worker)
 	if w == nil || w.Incarnation != c.Incarnation {
-		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
+		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
 	}
 	s.loseWorker(w, c.Began, c.Guess, c.Cause)
-	s.workers.remove(w)
-	return Result{Code: OK}
+	s.workers.Remove(w)
+	return record.Result{Code: record.OK}
 }
 
 // loseWorker takes all tasks from a lost worker.
-func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause string) {
-	w.sprinters = nil
-	s.health.forget(w)
-	s.workers.setUnseen(w, nil)
+func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bool, cause string) {
+	w.Sprinters = nil
+	s.health.Forget(w)
+	s.workers.SetUnseen(w, nil)
 	s.loseRivals(w, nil, cause)
-	tasks := w.assigned()
-	s.blame(w, w.begun(tasks, began, guess), func(*TaskRecord) bool { return false }, cause)
-	for _, n := range s.namespaces.lostWith(w, tasks, s.Level) {
+	tasks := w.AssignedTasks()
+	s.blame(w, w.Begun(tasks, began, guess), func(*record.Task) bool { return false }, cause)
+	for _, n := range s.namespaces.LostWith(w, tasks, s.Level) {
 		s.revokeNamespace(n)
 	}
 	s.requeueLost(tasks)
 }
 
-// begun returns the tasks of a worker that had started: those in began or, if guess is set, the first
-// assigned ones that fill its slots. Only they can be the cause of its loss.
-func (w *Worker) begun(tasks []*TaskRecord, began []AttemptRef, guess bool) (begun []*TaskRecord) {
-	named := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
-	for _, a := range began {
-		named[a] = true
-	}
-	taken := map[placement.Pool]int{}
-	for _, t := range tasks {
-		o := t.placing.Pool()
-		taken[o]++
-		mayHaveSlot := guess && taken[o] <= w.place.SlotsIn(o)
-		if named[AttemptRef{t.ID, t.Attempt}] || mayHaveSlot {
-			begun = append(begun, t)
-		}
-	}
-	return begun
-}
-
 // blame counts the loss of a worker against the tasks that may have caused it, unless they are spared.
-func (s *State) blame(w *Worker, begun []*TaskRecord, spared func(*TaskRecord) bool, cause string) {
-	s.workers.recordLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
+func (s *State) blame(w *record.Worker, begun []*record.Task, spared func(*record.Task) bool, cause string) {
+	s.workers.RecordLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
 	for _, t := range slices.DeleteFunc(blamed(begun, s.Level), spared) {
 		t.Losses++
-		t.addCause("worker " + w.ID + " was lost: " + cause)
+		t.AddCause("worker " + w.ID + " was lost: " + cause)
 		s.touch(t)
 	}
 }
 
 // requeueLost queues or ends the tasks that a worker has lost. Those in namespaces must have been revoked.
-func (s *State) requeueLost(tasks []*TaskRecord) {
+func (s *State) requeueLost(tasks []*record.Task) {
 	for _, t := range tasks {
 		if t.State.Final() { // it was being cancelled, and an earlier transaction of its series has revoked it
 			continue
@@ -192,8 +106,429 @@ func (s *State) requeueLost(tasks []*TaskRecord) {
 		if s.endIfCancelling(t) {
 			continue
 		}
-		if t.settleLoss(tasks) {
-			s.finish(t, Failed, nil)
+		if t.SettleLoss(tasks) {
+			s.finish(t, record.Failed, nil)
 		}
 	}
 }
+
+// firstMaxWorkers is the greatest number of workers below the level ManyWorkers.
+const firstMaxWorkers = 1_000
+
+// WorkerLimit returns the greatest number of workers.
+func WorkerLimit(level uint64) int {
+	if level < since.ManyWorkers {
+		return firstMaxWorkers
+	}
+	return record.MaxWorkers
+}
+
+// maxEndError is the time by which the end of a worker in the state may be too late, because its Hello was delayed.
+const maxEndError = 60 * record.Second
+
+// correctEnd follows the attempts that a worker returns. If one of them would only just have ended in time,
+// the worker has less time than the state assumes, and must not get the task again.
+func (s *State) correctEnd(c *record.Return) {
+	w := s.workers.Get(c.Worker)
+	if w == nil || w.Incarnation != c.Incarnation || w.Offer.Ends == 0 {
+		return
+	}
+	for _, a := range c.Attempts {
+		if t := s.tasks.AttemptOn(w, a); t != nil {
+			d := t.Requirements().ForPlacement().Duration
+			if spare := w.Offer.Ends - s.Clock - d; d > 0 && spare > 0 && spare < maxEndError {
+				s.workers.SetOffer(w, record.Offer{Amounts: w.Offer.Amounts, Ends: s.Clock + d})
+			}
+		}
+	}
+}
+
+// mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier one.
+func (s *State) mayGetInAdvance(w *record.Worker, t *record.Task) bool {
+	// The task would begin on the changes of the earlier one. If those never commit, farm can undo only what is inside it.
+	if s.Level >= since.CommittedSideEffects && t.CanActOutside(w) {
+		return false
+	}
+	if t.Tenant() == 0 && w.Place.OwesKeptSlot(t.Priority) {
+		return false
+	}
+	return !s.workers.IsLaden(w, s.Level) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
+}
+
+// A worker machine runs cells, but is no node. In a secured farm it belongs to its token: no other token
+// can take its name, and it is removed when the token ends.
+//
+// The patterns of that token limit its tasks. Each live task has a bar (see placement.Bar) for every
+// limited token that does not admit it. The bars follow from the task and the tokens, so they are not
+// stored, and workers come and go without a change of any task.
+//
+// The tasks whose results a task receives can change or expire while it waits. So they are checked only
+// when a limited worker is about to get the task, and a refusal is stored in Sharing.Barred.
+
+// updateBars follows a change of a live task's imports or stored bars.
+func (s *State) updateBars(t *record.Task) {
+	s.placement.ChangeNeeds().Set(&t.Placing, s.access.Tokens.NeedsOf(t))
+	s.placement.SetAvoided(&t.Placing, s.health.Avoided(t))
+}
+
+// updateAllBars follows a change of the limited tokens.
+func (s *State) updateAllBars() {
+	change := s.placement.ChangeNeeds()
+	var last *record.Task
+	var needs []string
+	for _, e := range s.live.Entries {
+		t := e.Task
+		if t == nil || !t.Placing.Joined() {
+			continue
+		}
+		if last == nil || !sameBars(t, last) {
+			last, needs = t, s.access.Tokens.NeedsOf(t)
+		}
+		change.Set(&t.Placing, needs)
+	}
+}
+
+// sameBars reports whether NeedsOf obviously returns the same for two tasks that a worker runs.
+func sameBars(a, b *record.Task) bool {
+	plain := func(o *record.TaskOptions) bool { return o == nil || o.Sharing == nil && len(o.Needs) == 0 }
+	return plain(a.Options) && plain(b.Options) && a.Namespace == b.Namespace && a.Options.QueueName() == b.Options.QueueName()
+}
+
+// followTokens applies a change of the tokens to workers and tasks, if the command has made one.
+func (s *State) followTokens() {
+	if !s.access.TokensChanged {
+		return
+	}
+	s.access.TokensChanged = false
+	s.dismissWorkers()
+	if !s.access.Tokens.LimitedChanged {
+		return
+	}
+	s.access.Tokens.Equip(s.workers.List)
+	all := make([]*placement.Worker, len(s.workers.List))
+	for i, w := range s.workers.List {
+		all[i] = &w.Place
+	}
+	s.placement.AddWorkers(all...)
+	s.updateAllBars()
+	s.placement.UpdateServed()
+	s.reviewPlaces()
+}
+
+// dismissWorkers removes the worker machines whose token has ended. Their tasks are queued again without blame.
+func (s *State) dismissWorkers() {
+	var ended []*record.Worker
+	for _, w := range s.workers.List {
+		if w.By == "" {
+			continue
+		}
+		if _, r := s.ValidToken(w.By); r.Code != record.OK {
+			ended = append(ended, w)
+			s.workers.Drain(&record.DrainWorker{Worker: w.ID, Drain: true}) // so that none receives the tasks of another
+		}
+	}
+	for _, w := range ended {
+		s.emit(record.Effect{Kind: record.WorkerDismissed, Worker: w.ID, Incarnation: w.Incarnation})
+		s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
+	}
+	if len(ended) > 0 && s.placement.UpdateServed() {
+		s.reviewPlaces()
+	}
+}
+
+// mayReceiveInputs reports whether a worker may have the results that a task folds or depends on.
+func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
+	if w.By == "" {
+		return true
+	}
+	token := s.access.Tokens.ByID[w.By]
+	if token == nil || !token.LimitsWorkers() {
+		return true
+	}
+	foreign := func(id string) bool {
+		x := s.InputOf(t, id)
+		return x != nil && !token.Admits(x)
+	}
+	for i := range s.Pipelines.EarlierOf(t) {
+		if x := s.Pipelines.FirstProducer(t, i); x != nil && !token.Admits(x) { // the tasks of a map have the same queue and handler
+			return false
+		}
+	}
+	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.Timing().After, foreign)
+}
+
+// bar keeps a task from the workers of a token, or from EarlyWorkers. The task was a candidate, and becomes one again.
+func (s *State) bar(t *record.Task, token string) {
+	x := t.Sharing()
+	x.Barred = append(slices.DeleteFunc(x.Barred, func(id string) bool { return id != record.EarlyWorkers && s.access.Tokens.ByID[id] == nil }), token)
+	s.touch(t)
+	s.updateBars(t)
+	if len(t.Places) > 0 && t.Strands(s.Level) {
+		s.dequeue(t)
+		s.takePlaces(t)
+		return
+	}
+	s.addCandidate(t)
+}
+
+// orderWorker applies an OrderWorker.
+func (s *State) orderWorker(c *record.OrderWorker) record.Result {
+	l := &s.workers
+	w, o := l.Get(c.Worker), l.Orders[c.Worker]
+	switch {
+	case s.Level < since.ReturningWorkers:
+		return record.Refuse(record.Invalid, "stopping a worker from afar and lasting drains need feature level %d: upgrade all nodes", since.ReturningWorkers)
+	case c.Order < record.OrderDrain || c.Order > record.OrderStop:
+		return record.Refuse(record.Invalid, "the order for the worker is unknown")
+	case w == nil && (c.Order == record.OrderDrain && o.Drained || c.Order == record.OrderStop && o.Stopped):
+		return record.Result{Code: record.Duplicate}
+	case w == nil && (c.Order != record.OrderUse || !o.Drained):
+		return record.Refuse(record.NotFound, "there is no worker %s", c.Worker)
+	case c.Order == record.OrderStop && w.Node != "":
+		return record.Refuse(record.Conflict, `worker %s is part of node %s, and ends only with it: use "farm node drain %[2]s"`, w.ID, w.Node)
+	}
+	o.Given = s.Clock
+	if c.Order == record.OrderStop {
+		o.Stopped, o.Number = true, w.Incarnation
+		s.emit(record.Effect{Kind: record.WorkerStopped, Worker: w.ID, Incarnation: w.Incarnation})
+		s.returnAll(w)
+		s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
+	} else {
+		o.Drained = c.Order == record.OrderDrain
+		o.EndsWait = o.Drained && w.Silent()
+		if o.Drained && w.Node != "" {
+			o.Number = w.Incarnation
+		}
+		if w != nil {
+			l.Drain(&record.DrainWorker{Worker: w.ID, Drain: o.Drained})
+		}
+	}
+	l.SetOrder(c.Worker, o)
+	return record.Result{Code: record.OK}
+}
+
+// returnAll returns the attempts of a worker that must end, as the worker itself would. A silent one may go on with
+// them, so they are lost instead.
+func (s *State) returnAll(w *record.Worker) {
+	if w.Silent() {
+		return
+	}
+	s.workers.Drain(&record.DrainWorker{Worker: w.ID, Drain: true})
+	c := &record.Return{Worker: w.ID, Incarnation: w.Incarnation}
+	for _, t := range w.AssignedTasks() {
+		c.Attempts = append(c.Attempts, record.AttemptRef{Task: t.ID, Number: t.Attempt})
+	}
+	s.returnAttempts(c)
+}
+
+// This file has the rows of the commands from and about workers. rules.go explains the columns.
+
+func mayServe[C record.Command](C) record.Right { return record.MayWork | record.MayCompute }
+
+// reviewWorkers fills the column "review" for a command that can change which tasks have a worker.
+func reviewWorkers[C record.Command](s *State, _ C) { s.reviewServed() }
+
+// reportRules is the row of the commands that belong to a running attempt. Its subtasks are checked
+// one by one.
+var reportRules = rules[record.Command]{
+	right:     mayServe[record.Command],
+	covers:    anyPatterns[record.Command], // a worker can report only its own attempts
+	starts:    startsNothing[record.Command],
+	lends:     no,
+	adds:      never[record.Command],
+	backlog:   never[record.Command],
+	holds:     admitsItsValues[record.Command],
+	audit:     nothing[record.Command],
+	review:    nothing[record.Command],
+	continues: never[record.Command],
+	paused:    pauseAccepts[record.Command],
+}
+
+var workerUpRules = rules[*record.WorkerUp]{
+	right:     mayServe[*record.WorkerUp],
+	covers:    (*State).coversWorkerUp,
+	starts:    startsNothing[*record.WorkerUp],
+	lends:     no,
+	adds:      never[*record.WorkerUp],
+	backlog:   never[*record.WorkerUp],
+	holds:     holdsNothing[*record.WorkerUp],
+	audit:     nothing[*record.WorkerUp],
+	review:    reviewWorkers[*record.WorkerUp],
+	continues: never[*record.WorkerUp],
+	paused:    pauseAccepts[*record.WorkerUp],
+}
+
+func (s *State) coversWorkerUp(t *record.Token, c *record.WorkerUp) record.Result {
+	return s.access.CoversWorker(t, c, s.Worker(c.Worker), s.Level)
+}
+
+// workerRules is the row of the commands with which the leader reports a change of a worker.
+var workerRules = rules[record.Command]{
+	right:     onlyNodes[record.Command],
+	covers:    noPatterns[record.Command],
+	starts:    startsNothing[record.Command],
+	lends:     no,
+	adds:      never[record.Command],
+	backlog:   never[record.Command],
+	holds:     holdsNothing[record.Command],
+	audit:     nothing[record.Command],
+	review:    reviewWorkers[record.Command],
+	continues: never[record.Command],
+	paused:    pauseAccepts[record.Command],
+}
+
+var drainWorkerRules = rules[*record.DrainWorker]{
+	right:     mayManage[*record.DrainWorker],
+	covers:    noPatterns[*record.DrainWorker],
+	starts:    startsNothing[*record.DrainWorker],
+	lends:     no,
+	adds:      never[*record.DrainWorker],
+	backlog:   never[*record.DrainWorker],
+	holds:     holdsNothing[*record.DrainWorker],
+	audit:     (*State).auditDrainWorker,
+	review:    reviewWorkers[*record.DrainWorker],
+	continues: never[*record.DrainWorker],
+	paused:    pauseAccepts[*record.DrainWorker],
+}
+
+func (s *State) auditDrainWorker(c *record.DrainWorker) {
+	if s.access.Actor != "" { // otherwise a worker stops by itself
+		s.access.AuditDrain(c.Worker, c.Drain, s.moment())
+	}
+}
+
+var orderWorkerRules = rules[*record.OrderWorker]{
+	right:     mayManage[*record.OrderWorker],
+	covers:    noPatterns[*record.OrderWorker],
+	starts:    startsNothing[*record.OrderWorker],
+	lends:     no,
+	adds:      never[*record.OrderWorker],
+	backlog:   never[*record.OrderWorker],
+	holds:     holdsNothing[*record.OrderWorker],
+	audit:     (*State).auditOrderWorker,
+	review:    reviewWorkers[*record.OrderWorker],
+	continues: never[*record.OrderWorker],
+	paused:    pauseAccepts[*record.OrderWorker],
+}
+
+func (s *State) auditOrderWorker(c *record.OrderWorker) {
+	if c.Order == record.OrderStop {
+		s.access.Audit(s.moment(), access.AdminEvents, "worker.stop", c.Worker, "")
+		return
+	}
+	s.access.AuditDrain(c.Worker, c.Order == record.OrderDrain, s.moment())
+}
+
+// SetAside describes a work that a worker does not get at present, unless no other worker is left.
+type SetAside struct {
+	Work        string // for people, such as "job sweep"
+	By          string // token of the work
+	Task, Cause string // the last failure on the worker
+	Until       int64  // log time at which the worker gets such tasks again
+}
+
+// SetAsideFor returns the works for which a worker is set aside.
+func (s *State) SetAsideFor(w *record.Worker) (list []SetAside) {
+	for _, d := range s.health.ByWorker[w] {
+		if d.Aside {
+			list = append(list, SetAside{Work: d.Name, By: d.By, Task: d.Task, Cause: d.Cause, Until: d.ReviewAt})
+		}
+	}
+	return list
+}
+
+// followStreak updates the streak of a worker for the accepted report of a running task, before the attempt ends.
+func (s *State) followStreak(t *record.Task, c *record.Complete) {
+	hasResults := c.Status == record.Success || c.InputsDone > 0
+	// A task that is divided or retried would count its inputs twice.
+	isNewFailure := c.Status == record.Failure && t.Failures == 0 && len(c.Parts) < 2 && !t.Cancelling
+	switch {
+	case hasResults && len(s.health.Streaks) > 0:
+		s.health.EndStreak(s.health.StreakOf(s.workers.Get(t.Worker), t.Work()))
+	case !hasResults && isNewFailure:
+		if j := s.jobs.TalliedJob(t, s.Level); j != nil {
+			s.extendStreak(j, t, c.Duration)
+		}
+	}
+}
+
+// extendStreak counts the failure of a running task, and decides whether its worker cools down.
+func (s *State) extendStreak(j *record.Job, t *record.Task, took int64) {
+	h, w := &s.health, s.workers.Get(t.Worker)
+	x := h.OpenStreak(w, t)
+	x.Failures++
+	x.FailedAt = s.Clock
+	x.Longest = max(x.Longest, min(took, workers.LongestHold))
+	x.Proven = !j.Tallies.LacksResults(w.ID)
+	hasLongStreak := func(o *record.Worker) bool {
+		other := h.StreakOf(o, x.Work)
+		return other != nil && other.Long
+	}
+	x.Long = x.Long || x.Failures > x.Tolerated() || (!x.Proven && h.Machines.HasNeighbour(w, hasLongStreak))
+	switch {
+	case !x.Long:
+	case !s.hasBetterWorker(j, t):
+		h.EndCooldowns(s.workers.List, x.Work, func(*workers.Streak) bool { return true })
+	case x.Proven && h.FailsOnOtherProven(s.workers.List, x):
+		h.EndCooldowns(s.workers.List, x.Work, func(o *workers.Streak) bool { return o.Proven })
+	case x.Phase == workers.Counting:
+		h.BeginCooldown(x, workers.FirstCooldown, s.Clock)
+	case x.Phase == workers.Probed:
+		h.BeginCooldown(x, min(x.Pause*workers.CooldownGrowth, workers.LongestPause), s.Clock)
+	}
+	h.StreaksChanged(w)
+}
+
+// hasBetterWorker reports whether another worker could run a failing task, and does not only fail such tasks. A worker
+// that is full of other work counts only if it has had results in the job, or else bad inputs would wait for it.
+func (s *State) hasBetterWorker(j *record.Job, t *record.Task) bool {
+	work := t.Work()
+	return s.placement.HasWorker(&t.Placing, func(p *placement.Worker) bool {
+		w := p.Owner.(*record.Worker)
+		if w.ID == t.Worker || w.Silent() {
+			return false
+		}
+		if x := s.health.StreakOf(w, work); x != nil && x.Long {
+			return x.HasSurvivor(s.Clock)
+		}
+		ofJob := func(o *record.Task) bool { return o.WorkJob() == j.ID }
+		return p.Load() < int(w.Slots) || j.Tallies.HasResults(w.ID) || slices.ContainsFunc(w.Tasks, ofJob)
+	})
+}
+
+// Rests reports whether a worker gets the inputs of a job only as probes, because they keep failing there.
+func (s *State) Rests(worker, job string) bool {
+	return slices.ContainsFunc(s.health.Streaks[s.workers.Get(worker)], func(x *workers.Streak) bool { return x.Job == job && x.Phase != workers.Counting })
+}
+
+func (s *State) setWorkerHost(c *record.WorkerHost) record.Result {
+	w := s.workers.Get(c.Worker)
+	switch {
+	case s.Level < since.Speculation:
+		return noSpeculation()
+	case w == nil || w.Incarnation != c.Incarnation:
+		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
+	}
+	if s.Level >= since.RequestedStores {
+		w.DrainTimeout = c.DrainTimeout
+	}
+	s.health.SetHost(w, c.Host)
+	s.workers.Touch(w)
+	return record.Result{Code: record.OK}
+}
+
+// returnElsewhere queues a running task again whose worker has not seen its folder.
+func (s *State) returnElsewhere(t *record.Task, cause string) {
+	w, need := s.workers.Get(t.Worker), t.Options.Folder()
+	if !slices.ContainsFunc(w.Place.Unseen, func(u placement.Unseen) bool { return u.Need == need }) {
+		until := (s.Clock + workers.UnseenFor + workers.UnseenStep - 1) / workers.UnseenStep * workers.UnseenStep
+		kept := w.Place.Unseen[max(len(w.Place.Unseen)+1-workers.MaxUnseen, 0):]
+		s.workers.SetUnseen(w, append(kept, placement.Unseen{Need: need, Cause: cause[:min(len(cause), record.MaxCauseBytes)], Until: until}))
+		s.placement.UpdateServed()
+	}
+	s.returnFaulted(t, &record.Complete{Status: record.Elsewhere, Cause: cause})
+}
+
+// WhyUnseen names the workers that have lately not seen the folder of a need, with the cause of the first one. It
+// returns "" if there is none.
+func (s *State) WhyUnseen(need string) string { return s.placement.WhyUnseen(need) }

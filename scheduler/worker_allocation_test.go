@@ -4,17 +4,19 @@ import (
 	"testing"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestOnlySharedAllocationsServeAnotherJob(t *testing.T) {
-	s := newReuseScene(t, OwnAllocations-1)
+	s := newReuseScene(t, since.OwnAllocations-1)
 	for name, value := range map[string]string{"of-another-job": kinds.AllocationOfJob("a", "2"), "other-options": "b", "shared": "a"} {
-		s.want(OK, "", &WorkerUp{Worker: name, Incarnation: 1, Slots: 4, Has: []string{allocationNeed + value}})
+		s.want(record.OK, "", &record.WorkerUp{Worker: name, Incarnation: 1, Slots: 4, Has: []string{record.AllocationNeed + value}})
 	}
 	var ids []string
 	submit := func(id string) {
 		ids = append(ids, id)
-		s.want(OK, s.alice, &Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: []string{allocationNeed + kinds.AllocationOfJob("a", "1")}}})
+		s.want(record.OK, s.alice, &record.Submit{ID: id, Kind: record.Run, Options: &record.TaskOptions{Needs: []string{record.AllocationNeed + kinds.AllocationOfJob("a", "1")}}})
 	}
 	wantWorker := func(want string) {
 		t.Helper()
@@ -27,7 +29,7 @@ func TestOnlySharedAllocationsServeAnotherJob(t *testing.T) {
 	submit("x")
 	submit("y")
 	wantWorker("")
-	s.want(OK, "", &RaiseLevel{Level: OwnAllocations})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.OwnAllocations})
 	submit("z") // in a state that was loaded at the new level
 	wantWorker("shared")
 }

@@ -8,30 +8,33 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/internal/workers"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // avoids reports whether a task keeps away from a worker, as placement/avoid.go describes it.
-func avoids(s *State, w *Worker, t *TaskRecord) bool {
-	left := slices.DeleteFunc(slices.Clone(s.workers.list), func(o *Worker) bool {
-		lacks := slices.ContainsFunc(s.access.tokens.needsOf(t), func(need string) bool { return !slices.Contains(o.place.Has, need) })
-		suits := !lacks && fitting(o, t) && o.Offer.Covers(t.Requirements().forPlacement().Amounts)
+func avoids(s *State, w *record.Worker, t *record.Task) bool {
+	left := slices.DeleteFunc(slices.Clone(s.workers.List), func(o *record.Worker) bool {
+		lacks := slices.ContainsFunc(s.access.Tokens.NeedsOf(t), func(need string) bool { return !slices.Contains(o.Place.Has, need) })
+		suits := !lacks && fitting(o, t) && o.Offer.Covers(t.Requirements().ForPlacement().Amounts)
 		return !suits || o.Drain || (o.Slots == 0 && !o.Silent())
 	})
-	for _, rule := range s.health.avoided(t) {
-		excluded := func(o *Worker) bool {
+	for _, rule := range s.health.Avoided(t) {
+		excluded := func(o *record.Worker) bool {
 			marks := machineMarks(s, o)
-			for _, d := range s.health.byWorker[o] {
-				marks = d.appendMarks(marks)
+			for _, d := range s.health.ByWorker[o] {
+				marks = d.AppendMarks(marks)
 			}
-			for _, x := range s.health.streaks[o] {
-				if x.until != 0 {
-					marks = append(marks, x.work.mark(cooldownMark))
+			for _, x := range s.health.Streaks[o] {
+				if x.Until != 0 {
+					marks = append(marks, x.Work.Mark(record.CooldownMark))
 				}
 			}
 			return slices.Contains(marks, rule.Mark) && (rule.Worker == "" || rule.Worker == o.ID)
 		}
 		rest := slices.DeleteFunc(slices.Clone(left), excluded)
-		if slices.ContainsFunc(rest, func(o *Worker) bool { return !rule.Impatient || !o.Silent() }) {
+		if slices.ContainsFunc(rest, func(o *record.Worker) bool { return !rule.Impatient || !o.Silent() }) {
 			if excluded(w) {
 				return true
 			}
@@ -45,47 +48,47 @@ func avoids(s *State, w *Worker, t *TaskRecord) bool {
 type sickFarm struct {
 	state    *State
 	t        testing.TB
-	sickness map[string]Status // by worker
-	bad      map[string]bool   // tasks that fail everywhere
+	sickness map[string]record.Status // by worker
+	bad      map[string]bool          // tasks that fail everywhere
 	attempts int
 	wasAside map[string]bool
 }
 
 func newSickFarm(t testing.TB, level uint64) *sickFarm {
-	f := &sickFarm{state: mustLoad(plainRecords{}), t: t, sickness: map[string]Status{}, bad: map[string]bool{}, wasAside: map[string]bool{}}
-	f.state.Advance(second)
-	f.state.Step(&RaiseLevel{Level: level})
-	f.state.Step(&OpenJob{ID: "job"})
+	f := &sickFarm{state: mustLoad(plainRecords{}), t: t, sickness: map[string]record.Status{}, bad: map[string]bool{}, wasAside: map[string]bool{}}
+	f.state.Advance(record.Second)
+	f.state.Step(&record.RaiseLevel{Level: level})
+	f.state.Step(&record.OpenJob{ID: "job"})
 	return f
 }
 
 // addWorker adds a worker. sickness is the status of all its attempts, or 0.
-func (f *sickFarm) addWorker(id string, slots uint32, sickness Status) {
-	f.state.Step(&WorkerUp{Worker: id, Incarnation: 1, Slots: slots})
+func (f *sickFarm) addWorker(id string, slots uint32, sickness record.Status) {
+	f.state.Step(&record.WorkerUp{Worker: id, Incarnation: 1, Slots: slots})
 	f.sickness[id] = sickness
 }
 
 // endLookahead gives the workers no tasks in advance, as after long attempts.
 func (f *sickFarm) endLookahead() {
 	for _, w := range f.state.Workers() {
-		w.Average = second
-		f.state.workers.changed(w)
+		w.Average = record.Second
+		f.state.workers.Changed(w)
 	}
 }
 
 func (f *sickFarm) submit(tasks int, retries uint32) {
 	for i := range tasks {
-		f.state.Step(&Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: Run, Retries: retries})
+		f.state.Step(&record.Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: record.Run, Retries: retries})
 	}
 }
 
 // run ends attempts until no task is left, and returns the number of failed tasks.
 func (f *sickFarm) run() uint64 {
-	for round := 0; len(f.state.tasks.byID) > 0; round++ {
+	for round := 0; len(f.state.tasks.ByID) > 0; round++ {
 		if round == 100_000 {
-			f.t.Fatalf("%d tasks never end", len(f.state.tasks.byID))
+			f.t.Fatalf("%d tasks never end", len(f.state.tasks.ByID))
 		}
-		f.state.Advance(f.state.Clock + second/10)
+		f.state.Advance(f.state.Clock + record.Second/10)
 		for _, w := range f.state.Workers() {
 			f.finishOn(w)
 			if len(f.state.SetAsideFor(w)) > 0 {
@@ -98,18 +101,18 @@ func (f *sickFarm) run() uint64 {
 }
 
 // finishOn ends the attempts of a worker that are due: all of a sick one, and otherwise one for each slot and second.
-func (f *sickFarm) finishOn(w *Worker) {
-	status, tasks := f.sickness[w.ID], w.assigned()
+func (f *sickFarm) finishOn(w *record.Worker) {
+	status, tasks := f.sickness[w.ID], w.AssignedTasks()
 	if status == 0 {
-		if f.state.Clock%second != 0 {
+		if f.state.Clock%record.Second != 0 {
 			return
 		}
-		status, tasks = Success, tasks[:min(len(tasks), int(w.Slots))]
+		status, tasks = record.Success, tasks[:min(len(tasks), int(w.Slots))]
 	}
 	for _, t := range tasks {
-		c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: w.ID, Incarnation: w.Incarnation, Status: status, Cause: "exit: on worker " + w.ID, Duration: second}
-		if f.bad[t.ID] && status == Success {
-			c.Status = Failure
+		c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: w.ID, Incarnation: w.Incarnation, Status: status, Cause: "exit: on worker " + w.ID, Duration: record.Second}
+		if f.bad[t.ID] && status == record.Success {
+			c.Status = record.Failure
 		}
 		f.attempts++
 		f.state.Step(c)
@@ -121,15 +124,15 @@ func TestSickWorkersSpoilNoJob(t *testing.T) {
 	aside := 0
 	for seed := range seeds.Range(60, 600) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		f := newSickFarm(t, NewestLevel)
+		f := newSickFarm(t, record.NewestLevel)
 		workers, retries := 2+r.IntN(12), uint32(0)
 		healthy := r.IntN(workers)
 		for i := range workers {
-			sickness := []Status{0, Unfit, Disturbed, Failure}[r.IntN(4)]
+			sickness := []record.Status{0, record.Unfit, record.Disturbed, record.Failure}[r.IntN(4)]
 			if i == healthy {
 				sickness = 0
 			}
-			if sickness == Failure {
+			if sickness == record.Failure {
 				retries++ // a task can try each such worker before the farm knows it
 			}
 			f.addWorker(fmt.Sprint("w", i), 1+r.Uint32N(4), sickness)
@@ -156,10 +159,10 @@ func TestSickWorkersSpoilNoJob(t *testing.T) {
 
 // The rules of a release stay as they are.
 func TestSickWorkerTakesRetriesBelowItsLevel(t *testing.T) {
-	for level, want := range map[uint64]uint64{SickWorkers - 1: 28, SickWorkers: 0} {
+	for level, want := range map[uint64]uint64{since.SickWorkers - 1: 28, since.SickWorkers: 0} {
 		f := newSickFarm(t, level)
 		f.addWorker("good", 2, 0)
-		f.addWorker("sick", 2, Failure)
+		f.addWorker("sick", 2, record.Failure)
 		f.endLookahead()
 		f.submit(30, 3)
 		for range 100 {
@@ -173,9 +176,9 @@ func TestSickWorkerTakesRetriesBelowItsLevel(t *testing.T) {
 
 // With many workers, a few retries are enough, and the placement stays small.
 func TestHalfOfManyWorkersFail(t *testing.T) {
-	f := newSickFarm(t, NewestLevel)
+	f := newSickFarm(t, record.NewestLevel)
 	for i := range 400 {
-		f.addWorker(fmt.Sprint("w", i), 1, []Status{0, Failure}[i%2])
+		f.addWorker(fmt.Sprint("w", i), 1, []record.Status{0, record.Failure}[i%2])
 	}
 	f.endLookahead()
 	f.submit(3000, 3)
@@ -185,7 +188,7 @@ func TestHalfOfManyWorkersFail(t *testing.T) {
 				f.finishOn(w)
 			}
 		}
-		if n := f.state.placement.AvoidingSets(); n > maxAvoidingSets {
+		if n := f.state.placement.AvoidingSets(); n > record.MaxAvoidingSets {
 			t.Fatalf("%d sets avoid workers", n)
 		}
 	}
@@ -196,14 +199,14 @@ func TestHalfOfManyWorkersFail(t *testing.T) {
 
 // A task that no worker can start fails soon, with the cause of a worker.
 func TestNoWorkerIsFit(t *testing.T) {
-	for _, c := range []struct{ workers, tasks, attempts int }{{1, 1, 1}, {3, 10, 30}, {300, 1, maxUnfit}, {50, 1000, 1000 * (maxSetbacks + 1)}} {
-		f := newSickFarm(t, NewestLevel)
+	for _, c := range []struct{ workers, tasks, attempts int }{{1, 1, 1}, {3, 10, 30}, {300, 1, record.MaxUnfit}, {50, 1000, 1000 * (record.MaxSetbacks + 1)}} {
+		f := newSickFarm(t, record.NewestLevel)
 		for i := range c.workers {
-			f.addWorker(fmt.Sprint("w", i), 1, Unfit)
+			f.addWorker(fmt.Sprint("w", i), 1, record.Unfit)
 		}
 		f.submit(c.tasks, 0)
 		began := f.state.Clock
-		if failed := f.run(); failed != uint64(c.tasks) || f.attempts > c.attempts || f.state.Clock-began > firstPause || len(f.wasAside) > 0 {
+		if failed := f.run(); failed != uint64(c.tasks) || f.attempts > c.attempts || f.state.Clock-began > workers.FirstPause || len(f.wasAside) > 0 {
 			t.Errorf("%+v: %d failed after %d attempts and %d ns; set aside: %v", c, failed, f.attempts, f.state.Clock-began, f.wasAside)
 		}
 		x := f.state.Task("t0")
@@ -215,16 +218,16 @@ func TestNoWorkerIsFit(t *testing.T) {
 
 // An outage that hits all workers sets none of them aside.
 func TestOutageSetsNobodyAside(t *testing.T) {
-	f := newSickFarm(t, NewestLevel)
-	f.addWorker("a", 4, Failure)
-	f.addWorker("b", 4, Failure)
+	f := newSickFarm(t, record.NewestLevel)
+	f.addWorker("a", 4, record.Failure)
+	f.addWorker("b", 4, record.Failure)
 	for i := range 8 {
-		f.state.Step(&Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: Run, Retries: 1, Options: &TaskOptions{Timing: Timing{Backoff: 100 * second, BackoffMax: 100 * second}}})
+		f.state.Step(&record.Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: record.Run, Retries: 1, Options: &record.TaskOptions{Timing: record.Timing{Backoff: 100 * record.Second, BackoffMax: 100 * record.Second}}})
 	}
 	f.finishOn(f.state.Worker("a"))
 	f.finishOn(f.state.Worker("b"))
 	clear(f.sickness)
-	f.state.Advance(f.state.Clock + 100*second)
+	f.state.Advance(f.state.Clock + 100*record.Second)
 	f.finishOn(f.state.Worker("a"))
 	if got := f.state.SetAsideFor(f.state.Worker("b")); f.state.Succeeded != 4 || len(got) > 0 {
 		t.Errorf("%d tasks have succeeded, and b is set aside for %v", f.state.Succeeded, got)
@@ -233,56 +236,56 @@ func TestOutageSetsNobodyAside(t *testing.T) {
 
 // The doubts and the works with workers that are set aside have limits.
 func TestHealthIsBounded(t *testing.T) {
-	f := newSickFarm(t, NewestLevel)
-	f.addWorker("sick0", 1, Unfit)
-	f.addWorker("sick1", 1, Unfit)
-	f.addWorker("sick2", 1, Unfit)
+	f := newSickFarm(t, record.NewestLevel)
+	f.addWorker("sick0", 1, record.Unfit)
+	f.addWorker("sick1", 1, record.Unfit)
+	f.addWorker("sick2", 1, record.Unfit)
 	f.addWorker("well", 1, 0)
-	for i := range 2 * maxAsideWorks {
+	for i := range 2 * workers.MaxAsideWorks {
 		job := fmt.Sprint("j", i)
-		f.state.Step(&OpenJob{ID: job})
-		f.state.Step(&Submit{ID: job + ".0", Job: job, Kind: Run})
-		if failed := f.run(); failed > 0 || len(f.state.health.asideWorks) > maxAsideWorks || len(f.state.health.byWorker[f.state.Worker("sick0")]) > maxDoubts {
-			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.state.health.asideWorks), len(f.state.health.byWorker[f.state.Worker("sick0")]))
+		f.state.Step(&record.OpenJob{ID: job})
+		f.state.Step(&record.Submit{ID: job + ".0", Job: job, Kind: record.Run})
+		if failed := f.run(); failed > 0 || len(f.state.health.AsideWorks) > workers.MaxAsideWorks || len(f.state.health.ByWorker[f.state.Worker("sick0")]) > workers.MaxDoubts {
+			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.state.health.AsideWorks), len(f.state.health.ByWorker[f.state.Worker("sick0")]))
 		}
 	}
 	for range 5 {
-		f.state.Advance(f.state.Clock + longestPause)
+		f.state.Advance(f.state.Clock + workers.LongestPause)
 	}
-	if at := f.state.health.nextReview(); at != 0 || f.state.rec.Get(asideWorksKey) != nil {
-		t.Errorf("an idle farm has a review at %d, and the works %v", at, f.state.health.asideWorks)
+	if at := f.state.health.NextReview(); at != 0 || f.state.rec.Get(workers.AsideWorksKey) != nil {
+		t.Errorf("an idle farm has a review at %d, and the works %v", at, f.state.health.AsideWorks)
 	}
 }
 
 // A healthy worker gets retries again when the task that failed there has succeeded elsewhere.
 func TestOneFailureIdlesNoWorker(t *testing.T) {
-	f := newSickFarm(t, NewestLevel)
+	f := newSickFarm(t, record.NewestLevel)
 	f.addWorker("a", 1, 0)
 	f.addWorker("b", 1, 0)
-	f.addWorker("sick", 1, Failure)
+	f.addWorker("sick", 1, record.Failure)
 	f.endLookahead()
 	f.submit(100, 3)
 	for range 100 {
 		f.finishOn(f.state.Worker("sick"))
 	}
-	f.sickness["a"] = Failure
+	f.sickness["a"] = record.Failure
 	f.finishOn(f.state.Worker("a"))
 	f.sickness["a"] = 0
 	began := f.state.Clock
-	if failed := f.run(); failed > 0 || f.state.Clock-began > 52*second {
-		t.Errorf("%d tasks have failed, and two workers took %d s for 100 tasks", failed, (f.state.Clock-began)/second)
+	if failed := f.run(); failed > 0 || f.state.Clock-began > 52*record.Second {
+		t.Errorf("%d tasks have failed, and two workers took %d s for 100 tasks", failed, (f.state.Clock-began)/record.Second)
 	}
 }
 
 // BenchmarkHalfOfAllWorkersFail runs five tasks for each worker of the largest farm.
 func BenchmarkHalfOfAllWorkersFail(b *testing.B) {
 	for b.Loop() {
-		f := newSickFarm(b, NewestLevel)
-		for i := range MaxWorkers {
-			f.addWorker(fmt.Sprint("w", i), 1, []Status{0, Failure}[i%2])
+		f := newSickFarm(b, record.NewestLevel)
+		for i := range record.MaxWorkers {
+			f.addWorker(fmt.Sprint("w", i), 1, []record.Status{0, record.Failure}[i%2])
 		}
 		f.endLookahead()
-		f.submit(5*MaxWorkers, 3)
+		f.submit(5*record.MaxWorkers, 3)
 		if failed := f.run(); failed > 0 {
 			b.Fatalf("%d tasks have failed", failed)
 		}
@@ -293,11 +296,11 @@ func BenchmarkHalfOfAllWorkersFail(b *testing.B) {
 func BenchmarkSetAsideInFullQueue(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
-		f := newSickFarm(b, NewestLevel)
-		f.addWorker("sick", 1, Unfit)
+		f := newSickFarm(b, record.NewestLevel)
+		f.addWorker("sick", 1, record.Unfit)
 		f.addWorker("well", 1, 0)
 		f.endLookahead()
-		f.submit(MaxLive, 0)
+		f.submit(record.MaxLive, 0)
 		f.finishOn(f.state.Worker("sick"))
 		f.finishOn(f.state.Worker("well"))
 		b.StartTimer()

@@ -10,21 +10,23 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/testutil/seeds"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // machineMarks returns the marks that a worker must have because of the doubts on its machine.
-func machineMarks(s *State, w *Worker) (marks []placement.Mark) {
-	for o, doubts := range s.health.byWorker {
-		if s.Level < SickMachines || !o.sharesHost(w) {
+func machineMarks(s *State, w *record.Worker) (marks []placement.Mark) {
+	for o, doubts := range s.health.ByWorker {
+		if s.Level < since.SickMachines || !o.SharesHost(w) {
 			continue
 		}
 		for _, d := range doubts {
-			own := d.appendMarks(nil)
-			if slices.Contains(own, d.work.mark(failedMark)) {
-				marks = append(marks, d.work.hostMark(w.Host))
+			own := d.AppendMarks(nil)
+			if slices.Contains(own, d.Work.Mark(record.FailedMark)) {
+				marks = append(marks, d.Work.HostMark(w.Host))
 			}
-			if slices.Contains(own, d.work.mark(pendingMark)) {
-				marks = append(marks, d.work.mark(nearMark))
+			if slices.Contains(own, d.Work.Mark(record.PendingMark)) {
+				marks = append(marks, d.Work.Mark(record.NearMark))
 			}
 		}
 	}
@@ -32,11 +34,11 @@ func machineMarks(s *State, w *Worker) (marks []placement.Mark) {
 }
 
 // addMachine adds some workers with the same host and sickness. The first one of host 1 is "h1-0".
-func (f *sickFarm) addMachine(host uint64, workers int, slots uint32, sickness Status) {
+func (f *sickFarm) addMachine(host uint64, workers int, slots uint32, sickness record.Status) {
 	for i := range workers {
 		id := fmt.Sprintf("h%d-%d", host, i)
 		f.addWorker(id, slots, sickness)
-		f.state.Step(&WorkerHost{Worker: id, Incarnation: 1, Host: host})
+		f.state.Step(&record.WorkerHost{Worker: id, Incarnation: 1, Host: host})
 	}
 	f.endLookahead()
 }
@@ -49,14 +51,14 @@ func TestRetriesLeaveBrokenMachines(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			f, broken := newSickFarm(t, level), 1+r.Uint32N(3)
 			for host := range broken {
-				f.addMachine(uint64(1+host), 1+r.IntN(6), 1+r.Uint32N(4), Failure)
+				f.addMachine(uint64(1+host), 1+r.IntN(6), 1+r.Uint32N(4), record.Failure)
 			}
 			f.addMachine(9, 1+r.IntN(2), 1+r.Uint32N(2), 0)
 			f.submit(1+r.IntN(60), broken)
 			return f.run()
 		}
-		failedBefore += failures(SickMachines - 1)
-		if n := failures(SickMachines); n > 0 {
+		failedBefore += failures(since.SickMachines - 1)
+		if n := failures(since.SickMachines); n > 0 {
 			t.Errorf("seed %d: %d tasks have failed", seed, n)
 		}
 	}
@@ -66,18 +68,18 @@ func TestRetriesLeaveBrokenMachines(t *testing.T) {
 }
 
 func TestRetriesAvoidANewWorkerOfABrokenMachine(t *testing.T) {
-	for level, want := range map[uint64]uint64{SickMachines - 1: 2, SickMachines: 0} {
+	for level, want := range map[uint64]uint64{since.SickMachines - 1: 2, since.SickMachines: 0} {
 		f := newSickFarm(t, level)
-		f.addMachine(1, 1, 2, Failure)
+		f.addMachine(1, 1, 2, record.Failure)
 		f.addMachine(2, 1, 2, 0)
 		f.submit(4, 1)
 		f.finishOn(f.state.Worker("h1-0"))
-		r := wire.NewReader((&WorkerUp{Worker: "late", Incarnation: 1, Slots: 2, Host: 1}).AppendTo(nil))
-		up, err := decodeCommand(r, r.Byte())
+		r := wire.NewReader((&record.WorkerUp{Worker: "late", Incarnation: 1, Slots: 2, Host: 1}).AppendTo(nil))
+		up, err := record.DecodeCommandOfType(r, r.Byte())
 		if err != nil {
 			t.Fatal(err)
 		}
-		f.sickness["late"] = Failure
+		f.sickness["late"] = record.Failure
 		f.state.Step(up)
 		if loaded := mustLoad(f.state.settled()).Worker("late"); loaded.Host != f.state.Worker("late").Host {
 			t.Errorf("level %d: the stored worker has the host %d", level, loaded.Host)
@@ -89,8 +91,8 @@ func TestRetriesAvoidANewWorkerOfABrokenMachine(t *testing.T) {
 }
 
 func TestHealthyWorkerBesideBrokenOnes(t *testing.T) {
-	f := newSickFarm(t, SickMachines)
-	f.addMachine(1, 3, 2, Failure)
+	f := newSickFarm(t, since.SickMachines)
+	f.addMachine(1, 3, 2, record.Failure)
 	f.sickness["h1-1"] = 0
 	f.submit(100, 2)
 	if failed := f.run(); failed > 0 || f.wasAside["h1-1"] {
@@ -99,9 +101,9 @@ func TestHealthyWorkerBesideBrokenOnes(t *testing.T) {
 }
 
 func TestNewWorkerOfBrokenMachineCoolsDownSoon(t *testing.T) {
-	for level, want := range map[uint64]bool{SickMachines - 1: false, SickMachines: true} {
+	for level, want := range map[uint64]bool{since.SickMachines - 1: false, since.SickMachines: true} {
 		f := newSickFarm(t, level)
-		f.addMachine(1, 2, 1, Failure)
+		f.addMachine(1, 2, 1, record.Failure)
 		f.addMachine(2, 1, 1, 0)
 		f.submit(20, 0)
 		for _, id := range []string{"h1-0", "h1-0", "h1-1"} {
@@ -120,24 +122,24 @@ func TestSecondAttemptsLeaveHungMachines(t *testing.T) {
 		left := func(level uint64) int {
 			r := rand.New(rand.NewPCG(seed, 0))
 			f := newSickFarm(t, level)
-			f.state.Step(&SpeculateJob{ID: "job", Mode: SpeculateAlways})
+			f.state.Step(&record.SpeculateJob{ID: "job", Mode: record.SpeculateAlways})
 			f.addMachine(9, 1, 1, 0)
 			f.addMachine(1, 1+r.IntN(2), 2, 0)
 			f.submit(12, 0)
-			for step := 0; step < 600 && len(f.state.tasks.byID) > 0; step++ {
-				f.state.Advance(f.state.Clock + second)
+			for step := 0; step < 600 && len(f.state.tasks.ByID) > 0; step++ {
+				f.state.Advance(f.state.Clock + record.Second)
 				if step == 10 {
 					f.addMachine(1+r.Uint64N(2), 3, 2, 0)
 				}
-				f.state.Step(&Speculate{})
+				f.state.Step(&record.Speculate{})
 				if step < 7 || r.IntN(3) == 0 {
 					f.finishOn(f.state.Worker("h9-0"))
 				}
 			}
-			return len(f.state.tasks.byID)
+			return len(f.state.tasks.ByID)
 		}
-		leftBefore += left(SickMachines - 1)
-		if n := left(SickMachines); n > 0 {
+		leftBefore += left(since.SickMachines - 1)
+		if n := left(since.SickMachines); n > 0 {
 			t.Errorf("seed %d: %d tasks never end", seed, n)
 		}
 	}
@@ -150,13 +152,13 @@ func TestSecondAttemptsLeaveHungMachines(t *testing.T) {
 func TestMachinesAfterLoad(t *testing.T) {
 	for seed := range seeds.Range(10, 200) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		f := newSickFarm(t, SickMachines-seed%2)
-		f.addMachine(1, 3, 1, Failure)
-		f.addMachine(2, 2, 1, Failure)
+		f := newSickFarm(t, since.SickMachines-seed%2)
+		f.addMachine(1, 3, 1, record.Failure)
+		f.addMachine(2, 2, 1, record.Failure)
 		f.addMachine(3, 2, 1, 0)
 		f.submit(12, 6)
 		for step := range 80 {
-			f.state.Advance(f.state.Clock + second)
+			f.state.Advance(f.state.Clock + record.Second)
 			f.state.Effects()
 			loaded := *f
 			loaded.state = mustLoad(f.state.settled())
@@ -165,18 +167,18 @@ func TestMachinesAfterLoad(t *testing.T) {
 			for _, s := range []*sickFarm{f, &loaded} {
 				switch {
 				case step == 20:
-					s.state.Step(&RaiseLevel{Level: SickMachines})
+					s.state.Step(&record.RaiseLevel{Level: since.SickMachines})
 				case event == 0 && len(s.state.Workers()) > 3:
-					s.state.Step(&WorkerLost{Worker: id, Incarnation: incarnation})
+					s.state.Step(&record.WorkerLost{Worker: id, Incarnation: incarnation})
 				case event == 1:
-					s.state.Step(&WorkerUp{Worker: id, Incarnation: incarnation + 1, Slots: 1})
+					s.state.Step(&record.WorkerUp{Worker: id, Incarnation: incarnation + 1, Slots: 1})
 				case event < 5:
-					s.state.Step(&WorkerHost{Worker: id, Incarnation: incarnation, Host: host})
+					s.state.Step(&record.WorkerHost{Worker: id, Incarnation: incarnation, Host: host})
 				default:
 					s.finishOn(s.state.Worker(id))
 				}
 			}
-			sameMarks := maps.EqualFunc(f.state.health.machines.marks, loaded.state.health.machines.marks, slices.Equal)
+			sameMarks := maps.EqualFunc(f.state.health.Machines.Marks, loaded.state.health.Machines.Marks, slices.Equal)
 			if a, b := f.state.take(), loaded.state.take(); !slices.Equal(a, b) || !sameMarks {
 				t.Fatalf("seed %d, step %d: effects %q, after loading %q; same marks: %v", seed, step, a, b, sameMarks)
 			}

@@ -9,21 +9,24 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
+	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func newMachineState(t *testing.T) *securedState {
 	s := newSecuredState(t)
-	s.want(OK, "", &RaiseLevel{WorkerMachines})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.WorkerMachines})
 	return s
 }
 
-func workerGrant(name string, namespaces, queues []string) Grant {
-	return Grant{Name: name, Key: testKey(name), Role: RoleWorker, Namespaces: namespaces, Queues: queues, Handlers: allNames}
+func workerGrant(name string, namespaces, queues []string) record.Grant {
+	return record.Grant{Name: name, Key: testKey(name), Role: record.RoleWorker, Namespaces: namespaces, Queues: queues, Handlers: allNames}
 }
 
-func machineUp(name string, has ...string) *WorkerUp {
-	return &WorkerUp{Worker: name, Incarnation: 1, Slots: 100, Has: has}
+func machineUp(name string, has ...string) *record.WorkerUp {
+	return &record.WorkerUp{Worker: name, Incarnation: 1, Slots: 100, Has: has}
 }
 
 // wantOn checks the worker that runs each task. An empty name means that the task is queued.
@@ -31,8 +34,8 @@ func (s *securedState) wantOn(worker string, ids ...string) {
 	s.t.Helper()
 	for _, id := range ids {
 		t := s.state.Task(id)
-		runsElsewhere := t.State == Running && t.Worker != worker
-		if (t.State == Queued) != (worker == "") || runsElsewhere {
+		runsElsewhere := t.State == record.Running && t.Worker != worker
+		if (t.State == record.Queued) != (worker == "") || runsElsewhere {
 			s.t.Errorf("task %s is %v on %q, want %q", id, t.State, t.Worker, worker)
 		}
 	}
@@ -40,45 +43,45 @@ func (s *securedState) wantOn(worker string, ids ...string) {
 
 func TestMachinesNeedTheLevel(t *testing.T) {
 	s := newSecuredState(t)
-	s.want(Invalid, s.admin, &CreateToken{Grant: workerGrant("w", allNames, allNames)})
-	s.want(Denied, s.admin, machineUp("m"))
+	s.want(record.Invalid, s.admin, &record.CreateToken{Grant: workerGrant("w", allNames, allNames)})
+	s.want(record.Denied, s.admin, machineUp("m"))
 }
 
 func TestWhoMayStartMachines(t *testing.T) {
 	s := newMachineState(t)
 	mine, other := s.create(workerGrant("mine", allNames, allNames), 0), s.create(workerGrant("other", allNames, allNames), 0)
-	handlers := s.create(Grant{Name: "handlers", Role: RoleWork, Queues: allNames, Handlers: allNames}, 0)
+	handlers := s.create(record.Grant{Name: "handlers", Role: record.RoleWork, Queues: allNames, Handlers: allNames}, 0)
 	for _, token := range []string{handlers,
-		s.create(Grant{Name: "run", Role: RoleRun, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0),
-		s.create(Grant{Name: "limited", Role: RoleAdmin, Namespaces: []string{"a"}, Queues: allNames, Handlers: allNames}, 0),
-		s.create(Grant{Name: "node", Role: RoleNode}, 0),
+		s.create(record.Grant{Name: "run", Role: record.RoleRun, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0),
+		s.create(record.Grant{Name: "limited", Role: record.RoleAdmin, Namespaces: []string{"a"}, Queues: allNames, Handlers: allNames}, 0),
+		s.create(record.Grant{Name: "node", Role: record.RoleNode}, 0),
 	} {
-		s.want(Denied, token, machineUp("m"))
+		s.want(record.Denied, token, machineUp("m"))
 	}
-	s.want(OK, s.admin, machineUp("of-admin"))
-	s.want(OK, mine, machineUp("m"))
-	s.want(OK, mine, machineUp("m2"))
-	s.want(OK, handlers, machineUp("h", "handler:h"))
-	again := func(name string, has ...string) Command {
-		return &WorkerUp{Worker: name, Incarnation: 2, Slots: 1, Has: has}
+	s.want(record.OK, s.admin, machineUp("of-admin"))
+	s.want(record.OK, mine, machineUp("m"))
+	s.want(record.OK, mine, machineUp("m2"))
+	s.want(record.OK, handlers, machineUp("h", "handler:h"))
+	again := func(name string, has ...string) record.Command {
+		return &record.WorkerUp{Worker: name, Incarnation: 2, Slots: 1, Has: has}
 	}
-	s.want(Denied, other, again("m"))
-	s.want(Denied, handlers, again("m", "handler:h"))
-	for _, c := range []Command{again("n1"), again("h"), again("of-admin"), again("x", "handler:h"), &WorkerUp{Worker: "x", Node: "n1", Slots: 1},
-		&Submit{ID: "t", Kind: Run}, &DrainWorker{Worker: "m2"}, &WorkerLost{Worker: "m2", Incarnation: 1}} {
-		s.want(Denied, mine, c)
+	s.want(record.Denied, other, again("m"))
+	s.want(record.Denied, handlers, again("m", "handler:h"))
+	for _, c := range []record.Command{again("n1"), again("h"), again("of-admin"), again("x", "handler:h"), &record.WorkerUp{Worker: "x", Node: "n1", Slots: 1},
+		&record.Submit{ID: "t", Kind: record.Run}, &record.DrainWorker{Worker: "m2"}, &record.WorkerLost{Worker: "m2", Incarnation: 1}} {
+		s.want(record.Denied, mine, c)
 	}
-	s.want(OK, mine, again("m"))
+	s.want(record.OK, mine, again("m"))
 }
 
 func TestPatternsSelectTasks(t *testing.T) {
 	s := newMachineState(t)
 	submit := func(id, namespace, queue string, imports ...string) {
-		o := &TaskOptions{Queue: queue}
+		o := &record.TaskOptions{Queue: queue}
 		if len(imports) > 0 {
 			o.Sharing = importing(imports, nil)
 		}
-		s.want(OK, s.admin, &Submit{ID: id, Kind: Run, Namespace: namespace, Options: o})
+		s.want(record.OK, s.admin, &record.Submit{ID: id, Kind: record.Run, Namespace: namespace, Options: o})
 	}
 	submit("own", "a1", "") // some tasks are older than the tokens
 	submit("foreign", "b1", "")
@@ -87,8 +90,8 @@ func TestPatternsSelectTasks(t *testing.T) {
 	submit("imports-own", "", "", "a1")
 	submit("imports-foreign", "a2", "", "a1", "b1")
 	submit("queue", "", "gpu")
-	s.want(OK, sales, machineUp("sales", placement.Bar(sales)))
-	s.want(OK, gpu, machineUp("gpu"))
+	s.want(record.OK, sales, machineUp("sales", placement.Bar(sales)))
+	s.want(record.OK, gpu, machineUp("gpu"))
 	s.wantOn("sales", "own", "imports-own")
 	s.wantOn("gpu", "queue")
 	s.wantOn("", "foreign", "private", "imports-foreign")
@@ -97,52 +100,52 @@ func TestPatternsSelectTasks(t *testing.T) {
 	}
 
 	// An attempt can ask for a further namespace, but cannot change one that it has not received.
-	s.want(OK, sales, s.state.reportOf("own", Incomplete, &Access{Reads: []Stamp{{Namespace: "b2"}}}))
+	s.want(record.OK, sales, s.state.reportOf("own", record.Incomplete, &record.Access{Reads: []record.Stamp{{Namespace: "b2"}}}))
 	s.wantOn("", "own")
-	s.want(OK, sales, s.state.reportOf("imports-own", Success, &Access{Writes: []Write{writeOf("b3", 1)}}))
-	wantRefusal(t, s.state.Task("imports-own"), Denied, "does not import")
+	s.want(record.OK, sales, s.state.reportOf("imports-own", record.Success, &record.Access{Writes: []record.Write{writeOf("b3", 1)}}))
+	wantRefusal(t, s.state.Task("imports-own"), record.Denied, "does not import")
 
-	s.want(OK, "", machineUp("n1"))
+	s.want(record.OK, "", machineUp("n1"))
 	s.wantOn("n1", "own", "foreign", "private", "imports-foreign")
 }
 
 func TestForeignResultsStayAway(t *testing.T) {
 	s := newMachineState(t)
-	s.want(OK, s.create(workerGrant("b", []string{"b*"}, allNames), 0), machineUp("b"))
-	s.want(OK, s.create(workerGrant("a", []string{"a*"}, allNames), 0), machineUp("a"))
-	s.want(OK, s.admin, &OpenJob{ID: "j", Fold: "a-sum"})
+	s.want(record.OK, s.create(workerGrant("b", []string{"b*"}, allNames), 0), machineUp("b"))
+	s.want(record.OK, s.create(workerGrant("a", []string{"a*"}, allNames), 0), machineUp("a"))
+	s.want(record.OK, s.admin, &record.OpenJob{ID: "j", Fold: "a-sum"})
 	for _, name := range []string{"a", "b"} {
-		s.want(OK, s.admin, &Submit{ID: name, Kind: Run, Namespace: name, Job: "j"})
-		s.want(OK, s.admin, &Submit{ID: "after-" + name, Kind: Run, Namespace: "a-" + name, Options: &TaskOptions{Timing: Timing{After: []string{name}, AfterWhen: AllFinished}}})
+		s.want(record.OK, s.admin, &record.Submit{ID: name, Kind: record.Run, Namespace: name, Job: "j"})
+		s.want(record.OK, s.admin, &record.Submit{ID: "after-" + name, Kind: record.Run, Namespace: "a-" + name, Options: &record.TaskOptions{Timing: record.Timing{After: []string{name}, AfterWhen: record.AllFinished}}})
 		s.succeed(name)
 	}
-	s.wantOn("a", "after-a", foldID("a"))
-	s.wantOn("", "after-b", foldID("b"))
-	s.succeed(foldID("a"))
-	s.wantOn("", foldID("b"))
-	if !s.state.WaitReasons().Of(s.state.Task(foldID("b"))).Stuck {
+	s.wantOn("a", "after-a", record.FoldID("a"))
+	s.wantOn("", "after-b", record.FoldID("b"))
+	s.succeed(record.FoldID("a"))
+	s.wantOn("", record.FoldID("b"))
+	if !s.state.WaitReasons().Of(s.state.Task(record.FoldID("b"))).Stuck {
 		t.Error("the fold does not count as stuck")
 	}
-	s.want(OK, "", machineUp("n1"))
-	s.wantOn("n1", "after-b", foldID("b"))
+	s.want(record.OK, "", machineUp("n1"))
+	s.wantOn("n1", "after-b", record.FoldID("b"))
 }
 
 func TestForeignProductsStayAway(t *testing.T) {
 	s := newMachineState(t)
-	s.want(OK, "", &RaiseLevel{StagedJobs})
-	job := func(id, queue string, earlier ...EarlierJob) {
-		s.want(OK, s.admin, &OpenJob{ID: id, Earlier: earlier})
-		s.want(OK, s.admin, &Submit{ID: id + ".0", Job: id, Kind: Run, Inputs: 1, Options: &TaskOptions{Queue: queue, Span: Span{Count: 1}}})
-		s.want(OK, s.admin, &SealJob{ID: id, Inputs: 1})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.StagedJobs})
+	job := func(id, queue string, earlier ...record.EarlierJob) {
+		s.want(record.OK, s.admin, &record.OpenJob{ID: id, Earlier: earlier})
+		s.want(record.OK, s.admin, &record.Submit{ID: id + ".0", Job: id, Kind: record.Run, Inputs: 1, Options: &record.TaskOptions{Queue: queue, Span: record.Span{Count: 1}}})
+		s.want(record.OK, s.admin, &record.SealJob{ID: id, Inputs: 1})
 	}
-	s.want(OK, s.create(workerGrant("lab", allNames, []string{"lab"}), 0), machineUp("lab"))
-	s.want(OK, s.create(workerGrant("office", allNames, []string{"office"}), 0), machineUp("office"))
+	s.want(record.OK, s.create(workerGrant("lab", allNames, []string{"lab"}), 0), machineUp("lab"))
+	s.want(record.OK, s.create(workerGrant("office", allNames, []string{"office"}), 0), machineUp("office"))
 	for _, name := range []string{"lab", "office"} {
 		job(name, name)
 		s.succeed(name + ".0")
-		job("each-"+name, "lab", EarlierJob{ID: name, Use: FromEach})
-		job("all-"+name, "lab", EarlierJob{ID: name, Use: FromAll})
-		job("after-"+name, "lab", EarlierJob{ID: name, Use: AfterAll})
+		job("each-"+name, "lab", record.EarlierJob{ID: name, Use: record.FromEach})
+		job("all-"+name, "lab", record.EarlierJob{ID: name, Use: record.FromAll})
+		job("after-"+name, "lab", record.EarlierJob{ID: name, Use: record.AfterAll})
 	}
 	s.wantOn("lab", "each-lab.0", "all-lab.0", "after-lab.0", "after-office.0")
 	s.wantOn("", "each-office.0", "all-office.0")
@@ -154,17 +157,17 @@ func TestForeignProductsStayAway(t *testing.T) {
 func TestMachinesEndWithTheirToken(t *testing.T) {
 	for _, revoke := range []bool{true, false} {
 		s := newMachineState(t)
-		token := s.create(workerGrant("w", allNames, []string{DefaultQueue}), 10*second)
-		s.want(OK, token, machineUp("m1"))
-		s.want(OK, token, machineUp("m2"))
-		s.want(OK, s.admin, &Submit{ID: "t", Kind: Run, Namespace: "a"})
+		token := s.create(workerGrant("w", allNames, []string{record.DefaultQueue}), 10*record.Second)
+		s.want(record.OK, token, machineUp("m1"))
+		s.want(record.OK, token, machineUp("m2"))
+		s.want(record.OK, s.admin, &record.Submit{ID: "t", Kind: record.Run, Namespace: "a"})
 		if revoke {
-			s.state.Step(&RemoveToken{token})
+			s.state.Step(&record.RemoveToken{ID: token})
 		} else {
 			s.state.Advance(s.state.NextDeadline())
 		}
-		dismissed := count(s.state.Effects(), func(e Effect) bool { return e.Kind == WorkerDismissed })
-		if x := s.state.Task("t"); dismissed != 2 || len(s.state.Workers()) > 0 || x.State != Queued || x.Attempt != 1 || x.Losses > 0 || s.state.settled()["w/m1"] != nil {
+		dismissed := count(s.state.Effects(), func(e record.Effect) bool { return e.Kind == record.WorkerDismissed })
+		if x := s.state.Task("t"); dismissed != 2 || len(s.state.Workers()) > 0 || x.State != record.Queued || x.Attempt != 1 || x.Losses > 0 || s.state.settled()["w/m1"] != nil {
 			t.Errorf("revoked: %v. %d workers are dismissed, %d are left, and the task is %+v", revoke, dismissed, len(s.state.Workers()), x)
 		}
 	}
@@ -173,54 +176,54 @@ func TestMachinesEndWithTheirToken(t *testing.T) {
 func TestLimitOfLimitedWorkerTokens(t *testing.T) {
 	s := newMachineState(t)
 	var ids []string
-	for i := range maxLimitedWorkerTokens {
+	for i := range access.MaxLimitedWorkerTokens {
 		name := fmt.Sprint("m", i)
 		ids = append(ids, s.create(workerGrant(name, []string{name}, allNames), 0))
-		s.want(OK, ids[i], machineUp(name))
-		s.want(OK, s.admin, &Submit{ID: name, Kind: Run, Namespace: name})
+		s.want(record.OK, ids[i], machineUp(name))
+		s.want(record.OK, s.admin, &record.Submit{ID: name, Kind: record.Run, Namespace: name})
 		s.wantOn(name, name)
 	}
-	more := &CreateToken{Grant: workerGrant("more", []string{"x"}, allNames)}
-	s.want(Limit, s.admin, more)
+	more := &record.CreateToken{Grant: workerGrant("more", []string{"x"}, allNames)}
+	s.want(record.Limit, s.admin, more)
 	s.create(workerGrant("all", allNames, allNames), 0)
-	s.want(OK, s.admin, &RemoveToken{ids[0]})
-	s.want(OK, s.admin, more)
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: ids[0]})
+	s.want(record.OK, s.admin, more)
 }
 
 // randomGrants are the tokens of TestLimitedWorkersInRandomHistories.
-var randomGrants = []Grant{
+var randomGrants = []record.Grant{
 	workerGrant("all", allNames, allNames),
 	workerGrant("spaces", []string{"n0", "n1"}, allNames),
-	workerGrant("queues", allNames, []string{DefaultQueue, "q1"}),
-	workerGrant("both", []string{"n1", "n2"}, []string{DefaultQueue, "q2"}),
+	workerGrant("queues", allNames, []string{record.DefaultQueue, "q1"}),
+	workerGrant("both", []string{"n1", "n2"}, []string{record.DefaultQueue, "q2"}),
 }
 
 // within implements the description of patterns in docs/workers.md, for the tokens in randomGrants.
-func within(g *Grant, t *TaskRecord) bool {
+func within(g *record.Grant, t *record.Task) bool {
 	outside := func(patterns []string, name string) bool {
 		return patterns[0] != "*" && !slices.Contains(patterns, name)
 	}
 	if len(t.Namespaces()) == 0 && g.Name == "spaces" && (t.Options == nil || !slices.Contains(t.Options.Needs, "handler:h")) {
 		return false
 	}
-	return !(t.Kind == Run && outside(g.Queues, t.Options.queue())) && !slices.ContainsFunc(t.Namespaces(), func(name string) bool { return outside(g.Namespaces, name) })
+	return !(t.Kind == record.Run && outside(g.Queues, t.Options.QueueName())) && !slices.ContainsFunc(t.Namespaces(), func(name string) bool { return outside(g.Namespaces, name) })
 }
 
 // machineCommand returns a random command. Tokens come and go, and most workers belong to one.
-func (g *traffic) machineCommand() Command {
+func (g *traffic) machineCommand() record.Command {
 	grant := randomGrants[g.rnd.IntN(len(randomGrants))]
-	id := TokenID(grant.Name, grant.Key)
+	id := record.TokenID(grant.Name, grant.Key)
 	switch {
 	case g.one(8) && g.s.Token(id) == nil:
-		return &CreateToken{grant, int64(g.rnd.IntN(3)) * 100 * second}
+		return &record.CreateToken{Grant: grant, Lifetime: int64(g.rnd.IntN(3)) * 100 * record.Second}
 	case g.one(60):
-		return &RemoveToken{id}
-	case g.s.Level >= RenewedTokens && g.one(60):
-		return &RenewToken{id}
+		return &record.RemoveToken{ID: id}
+	case g.s.Level >= since.RenewedTokens && g.one(60):
+		return &record.RenewToken{ID: id}
 	}
 	c := g.command()
-	if _, up := c.(*WorkerUp); up && !g.one(6) {
-		return WithToken(id, c)
+	if _, up := c.(*record.WorkerUp); up && !g.one(6) {
+		return record.WithToken(id, c)
 	}
 	return c
 }
@@ -236,7 +239,7 @@ func TestLimitedWorkersInRandomHistories(t *testing.T) {
 		twin := s.twin()
 		for i := range 400 {
 			now, c := g.advance(), g.machineCommand()
-			again, err := DecodeCommand(wire.NewReader(c.AppendTo(nil)))
+			again, err := record.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -247,9 +250,9 @@ func TestLimitedWorkersInRandomHistories(t *testing.T) {
 			}
 			twin.state.Effects()
 			for _, e := range s.Effects() {
-				if w := s.Worker(e.Worker); e.Kind == Assigned && e.Task.State == Running && e.Task.Attempt == e.Attempt && w.By != "" {
+				if w := s.Worker(e.Worker); e.Kind == record.Assigned && e.Task.State == record.Running && e.Task.Attempt == e.Attempt && w.By != "" {
 					limited++
-					for _, id := range append([]string{e.Task.ID, e.Task.FoldOf}, e.Task.timing().After...) {
+					for _, id := range append([]string{e.Task.ID, e.Task.FoldOf}, e.Task.Timing().After...) {
 						if x := s.Task(id); x != nil && !within(&s.Token(w.By).Grant, x) {
 							t.Fatalf("seed %d, step %d: the worker of %s gets task %s, and with it %+v", seed, i, w.By, e.Task.ID, x)
 						}
@@ -274,9 +277,9 @@ func TestLimitedWorkersInRandomHistories(t *testing.T) {
 
 func checkMachinesAreUsed(s *State, barred *int) error {
 	for _, t := range candidates(s) {
-		*barred += len(t.barred())
-		for _, w := range s.workers.list {
-			permitted := w.By == "" || within(&s.Token(w.By).Grant, t) && !slices.Contains(t.barred(), w.By)
+		*barred += len(t.Barred())
+		for _, w := range s.workers.List {
+			permitted := w.By == "" || within(&s.Token(w.By).Grant, t) && !slices.Contains(t.Barred(), w.By)
 			if permitted && fitting(w, t) && !avoids(s, w, t) && s.canStart(t) && !w.Drain && !w.Silent() && w.Slots > 0 && w.Assigned() == 0 {
 				return fmt.Errorf("task %s waits although worker %s is idle", t.ID, w.ID)
 			}
@@ -288,18 +291,18 @@ func checkMachinesAreUsed(s *State, barred *int) error {
 // BenchmarkLimitedWorkerToken measures the creation or removal of a token beside many others and a full queue.
 func BenchmarkLimitedWorkerToken(b *testing.B) {
 	s := mustLoad(plainRecords{})
-	for _, c := range []Command{&FoundCluster{"c"}, &RaiseLevel{WorkerMachines}, secureAtOnce} {
+	for _, c := range []record.Command{&record.FoundCluster{Cluster: "c"}, &record.RaiseLevel{Level: since.WorkerMachines}, secureAtOnce} {
 		s.Step(c)
 	}
-	for i := range maxLimitedWorkerTokens - 1 {
-		s.Step(&CreateToken{Grant: workerGrant(fmt.Sprint("n", i), allNames, []string{fmt.Sprint("q", i)})})
+	for i := range access.MaxLimitedWorkerTokens - 1 {
+		s.Step(&record.CreateToken{Grant: workerGrant(fmt.Sprint("n", i), allNames, []string{fmt.Sprint("q", i)})})
 	}
-	for i := range MaxLive {
-		s.Step(&Submit{ID: fmt.Sprint("t", i), Kind: Run})
+	for i := range record.MaxLive {
+		s.Step(&record.Submit{ID: fmt.Sprint("t", i), Kind: record.Run})
 	}
 	g := workerGrant("last", allNames, []string{"q"})
 	for b.Loop() {
-		if s.Step(&RemoveToken{TokenID(g.Name, g.Key)}).Code != OK && s.Step(&CreateToken{Grant: g}).Code != OK {
+		if s.Step(&record.RemoveToken{ID: record.TokenID(g.Name, g.Key)}).Code != record.OK && s.Step(&record.CreateToken{Grant: g}).Code != record.OK {
 			b.Fatal("the token was neither removed nor created")
 		}
 	}

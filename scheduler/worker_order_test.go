@@ -3,31 +3,35 @@ package scheduler
 import (
 	"fmt"
 	"testing"
+
+	"farm/scheduler/internal/workers"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 func TestOrdersAreBounded(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Level: ReturningWorkers})
-	for i := range maxOrders + 1 {
+	s.Step(&record.RaiseLevel{Level: since.ReturningWorkers})
+	for i := range workers.MaxOrders + 1 {
 		name := fmt.Sprint("w", i)
 		s.Advance(int64(i))
-		s.Step(&WorkerUp{Worker: name, Incarnation: 1, Slots: 1})
-		s.Step(&OrderWorker{Worker: name, Order: OrderDrain})
+		s.Step(&record.WorkerUp{Worker: name, Incarnation: 1, Slots: 1})
+		s.Step(&record.OrderWorker{Worker: name, Order: record.OrderDrain})
 		if i > 0 {
-			s.Step(&WorkerLost{Worker: name, Incarnation: 1})
+			s.Step(&record.WorkerLost{Worker: name, Incarnation: 1})
 		}
 	}
-	orders := mustLoad(s.settled()).workers.orders
-	if len(orders) != maxOrders || !orders["w0"].drained || orders["w1"].drained {
+	orders := mustLoad(s.settled()).workers.Orders
+	if len(orders) != workers.MaxOrders || !orders["w0"].Drained || orders["w1"].Drained {
 		t.Errorf("there are %d orders; the present worker has %+v, and the oldest absent one %+v", len(orders), orders["w0"], orders["w1"])
 	}
 }
 
 func TestWorkerOfNodeCannotBeStopped(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Level: ReturningWorkers})
-	s.Step(&WorkerUp{Worker: "n1", Node: "n1", Incarnation: 1, Slots: 1})
-	if r := s.Step(&OrderWorker{Worker: "n1", Order: OrderStop}); r.Code != Conflict || s.Worker("n1") == nil {
+	s.Step(&record.RaiseLevel{Level: since.ReturningWorkers})
+	s.Step(&record.WorkerUp{Worker: "n1", Node: "n1", Incarnation: 1, Slots: 1})
+	if r := s.Step(&record.OrderWorker{Worker: "n1", Order: record.OrderStop}); r.Code != record.Conflict || s.Worker("n1") == nil {
 		t.Errorf("%+v", r)
 	}
 }
@@ -36,11 +40,11 @@ func TestWorkerOfNodeCannotBeStopped(t *testing.T) {
 func TestRestartOfANodeEndsItsDrain(t *testing.T) {
 	for node, want := range map[string]bool{"n1": false, "": true} {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{Level: NewestLevel})
-		up := &WorkerUp{Worker: "w", Incarnation: 1, Node: node, Slots: 1}
+		s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+		up := &record.WorkerUp{Worker: "w", Incarnation: 1, Node: node, Slots: 1}
 		s.Step(up)
-		s.Step(&OrderWorker{Worker: "w", Order: OrderDrain})
-		s.Step(&WorkerLost{Worker: "w", Incarnation: 1})
+		s.Step(&record.OrderWorker{Worker: "w", Order: record.OrderDrain})
+		s.Step(&record.WorkerLost{Worker: "w", Incarnation: 1})
 		s = mustLoad(s.settled())
 		s.Step(up)
 		if !s.Worker("w").Drain {
@@ -56,15 +60,15 @@ func TestRestartOfANodeEndsItsDrain(t *testing.T) {
 
 // A stop moves even a task that no loss may repeat, unless its worker is silent and may go on with it.
 func TestStopUnderTheStrictestLossLimit(t *testing.T) {
-	for silent, want := range map[bool]TaskState{false: Queued, true: Failed} {
+	for silent, want := range map[bool]record.TaskState{false: record.Queued, true: record.Failed} {
 		s := mustLoad(plainRecords{})
-		s.Step(&RaiseLevel{Level: NewestLevel})
-		s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-		s.Step(&Submit{ID: "a", Kind: Run, Options: &TaskOptions{FailAfterLosses: 1}})
+		s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+		s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+		s.Step(&record.Submit{ID: "a", Kind: record.Run, Options: &record.TaskOptions{FailAfterLosses: 1}})
 		if silent {
-			s.Step(&WorkerSilent{WorkerLost{Worker: "w", Incarnation: 1}, []AwaitedAttempt{{AttemptRef{"a", 1}, second}}})
+			s.Step(&record.WorkerSilent{WorkerLost: record.WorkerLost{Worker: "w", Incarnation: 1}, Awaited: []record.AwaitedAttempt{{AttemptRef: record.AttemptRef{Task: "a", Number: 1}, Left: record.Second}}})
 		}
-		s.Step(&OrderWorker{Worker: "w", Order: OrderStop})
+		s.Step(&record.OrderWorker{Worker: "w", Order: record.OrderStop})
 		if got := s.Task("a").State; got != want {
 			t.Errorf("silent %v: the task is %v", silent, got)
 		}
@@ -73,10 +77,10 @@ func TestStopUnderTheStrictestLossLimit(t *testing.T) {
 
 func TestTaskNamesItsLostWorker(t *testing.T) {
 	s := mustLoad(plainRecords{})
-	s.Step(&RaiseLevel{Level: NewestLevel})
-	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-	s.Step(&Submit{ID: "a", Kind: Run})
-	s.Step(&WorkerLost{Worker: "w", Incarnation: 1, Guess: true})
+	s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	s.Step(&record.Submit{ID: "a", Kind: record.Run})
+	s.Step(&record.WorkerLost{Worker: "w", Incarnation: 1, Guess: true})
 	if got, want := s.WaitsFor(s.Task("a")), "a worker, there is none; its attempt continues if the lost worker w returns first"; got != want {
 		t.Errorf("the task waits for %q", got)
 	}

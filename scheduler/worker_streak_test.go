@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/scheduler/internal/workers"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
-const millisecond = second / 1000
+const millisecond = record.Second / 1000
 
 // timedFarm runs the job "job" on workers with a handler. Unlike sickFarm it gives each attempt its own duration.
 type timedFarm struct {
@@ -19,29 +22,29 @@ type timedFarm struct {
 	t       *testing.T
 	records plainRecords
 	// attempt returns the status and the duration of an attempt that begins now.
-	attempt func(input int, worker string) (Status, int64)
+	attempt func(input int, worker string) (record.Status, int64)
 	reloads bool // the state is loaded again after each report
 
-	begun    map[AttemptRef]*timedAttempt
-	inputs   map[string]int   // by task
-	runs     map[int]int      // attempts by input
-	reported map[string]Tally // by worker
+	begun    map[record.AttemptRef]*timedAttempt
+	inputs   map[string]int          // by task
+	runs     map[int]int             // attempts by input
+	reported map[string]record.Tally // by worker
 }
 
 type timedAttempt struct {
-	Complete
+	record.Complete
 	end int64
 }
 
 // newTimedFarm returns a farm whose workers w0, w1, … have the given slots.
 func newTimedFarm(t *testing.T, level uint64, slots ...uint32) *timedFarm {
-	f := &timedFarm{t: t, records: plainRecords{}, begun: map[AttemptRef]*timedAttempt{}, inputs: map[string]int{}, runs: map[int]int{}, reported: map[string]Tally{}}
+	f := &timedFarm{t: t, records: plainRecords{}, begun: map[record.AttemptRef]*timedAttempt{}, inputs: map[string]int{}, runs: map[int]int{}, reported: map[string]record.Tally{}}
 	f.state = mustLoad(f.records)
-	f.state.Advance(second)
-	f.state.Step(&RaiseLevel{Level: level})
-	f.state.Step(&OpenJob{ID: "job"})
+	f.state.Advance(record.Second)
+	f.state.Step(&record.RaiseLevel{Level: level})
+	f.state.Step(&record.OpenJob{ID: "job"})
 	for i, n := range slots {
-		f.state.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: n, Has: []string{"handler:h"}})
+		f.state.Step(&record.WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: n, Has: []string{"handler:h"}})
 	}
 	return f
 }
@@ -52,9 +55,9 @@ func (f *timedFarm) run(inputs int) int64 {
 	for i := range inputs {
 		id := fmt.Sprint("job.", i)
 		f.inputs[id] = i
-		f.state.Step(&Submit{ID: id, Job: "job", Kind: Run, Options: &TaskOptions{Needs: []string{"handler:h"}}})
+		f.state.Step(&record.Submit{ID: id, Job: "job", Kind: record.Run, Options: &record.TaskOptions{Needs: []string{"handler:h"}}})
 	}
-	f.state.Step(&SealJob{ID: "job", Total: uint64(inputs)})
+	f.state.Step(&record.SealJob{ID: "job", Total: uint64(inputs)})
 	for f.state.Job("job").Finished == 0 {
 		next, due := f.nextEnd(), f.state.NextDeadline()
 		switch {
@@ -73,16 +76,16 @@ func (f *timedFarm) run(inputs int) int64 {
 // nextEnd begins the attempts that have a slot, and returns the one that ends first, or nil.
 func (f *timedFarm) nextEnd() (first *timedAttempt) {
 	for _, w := range f.state.Workers() {
-		tasks := w.assigned()
+		tasks := w.AssignedTasks()
 		for _, t := range tasks[:min(len(tasks), int(w.Slots))] {
 			input, isInput := f.inputs[t.ID]
 			if !isInput {
 				continue
 			}
-			ref := AttemptRef{t.ID, t.Attempt}
+			ref := record.AttemptRef{Task: t.ID, Number: t.Attempt}
 			if f.begun[ref] == nil {
 				status, took := f.attempt(input, w.ID)
-				f.begun[ref] = &timedAttempt{Complete{Task: t.ID, Attempt: t.Attempt, Worker: w.ID, Incarnation: 1, Status: status, Duration: took}, f.state.Clock + took}
+				f.begun[ref] = &timedAttempt{record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: w.ID, Incarnation: 1, Status: status, Duration: took}, f.state.Clock + took}
 				f.runs[input]++
 			}
 			if first == nil || f.begun[ref].end < first.end {
@@ -98,7 +101,7 @@ func (f *timedFarm) report(a *timedAttempt) {
 	f.state.Step(&a.Complete)
 	x := f.reported[a.Worker]
 	x.Worker = a.Worker
-	if a.Status == Success {
+	if a.Status == record.Success {
 		x.Done++
 		x.Attempts++
 		x.Micros += uint64(a.Duration / 1000)
@@ -114,11 +117,11 @@ func (f *timedFarm) report(a *timedAttempt) {
 
 // breaks lets attempts fail after 20 ms if fails says so. The others succeed after the time took.
 func (f *timedFarm) breaks(took int64, fails func(input int, worker string) bool) {
-	f.attempt = func(input int, worker string) (Status, int64) {
+	f.attempt = func(input int, worker string) (record.Status, int64) {
 		if fails(input, worker) {
-			return Failure, 20 * millisecond
+			return record.Failure, 20 * millisecond
 		}
-		return Success, took
+		return record.Success, took
 	}
 }
 
@@ -127,11 +130,11 @@ func onFirstWorker(_ int, worker string) bool { return worker == "w0" }
 // probesWithin returns the number of probes in a time: after 3, 33 and 333 seconds, and then every ten minutes.
 func probesWithin(d int64) (n uint64) {
 	for _, at := range []int64{3, 33, 333} {
-		if d >= at*second {
+		if d >= at*record.Second {
 			n++
 		}
 	}
-	return n + uint64(max(d-333*second, 0)/(600*second))
+	return n + uint64(max(d-333*record.Second, 0)/(600*record.Second))
 }
 
 func TestBrokenWorkersFailFewInputs(t *testing.T) {
@@ -145,15 +148,15 @@ func TestBrokenWorkersFailFewInputs(t *testing.T) {
 		for _, i := range r.Perm(len(slots))[:1+r.IntN(len(slots)-1)] {
 			broken[fmt.Sprint("w", i)] = slots[i]
 		}
-		typical := []int64{5 * millisecond, second, 3600 * second}[r.IntN(3)]
-		failing := []int64{millisecond, 200 * millisecond, 5 * second}[r.IntN(3)]
-		f := newTimedFarm(t, NewestLevel, slots...)
+		typical := []int64{5 * millisecond, record.Second, 3600 * record.Second}[r.IntN(3)]
+		failing := []int64{millisecond, 200 * millisecond, 5 * record.Second}[r.IntN(3)]
+		f := newTimedFarm(t, record.NewestLevel, slots...)
 		f.reloads = seed%8 == 0
-		f.attempt = func(_ int, worker string) (Status, int64) {
+		f.attempt = func(_ int, worker string) (record.Status, int64) {
 			if broken[worker] > 0 {
-				return Failure, failing + r.Int64N(failing/2)
+				return record.Failure, failing + r.Int64N(failing/2)
 			}
-			return Success, typical + r.Int64N(typical)
+			return record.Success, typical + r.Int64N(typical)
 		}
 		inputs := 50 + r.IntN(100)
 		took := f.run(inputs)
@@ -167,14 +170,14 @@ func TestBrokenWorkersFailFewInputs(t *testing.T) {
 				t.Errorf("seed %d: input %d has run %d times", seed, input, f.runs[input])
 			}
 		}
-		want := make(Tallies, 0, len(f.reported))
+		want := make(record.Tallies, 0, len(f.reported))
 		for _, id := range slices.Sorted(maps.Keys(f.reported)) {
 			want = append(want, f.reported[id])
 		}
 		if got := f.state.Job("job").Tallies; !reflect.DeepEqual(got, want) {
 			t.Errorf("seed %d: the tallies are %v, want %v", seed, got, want)
 		}
-		if len(f.state.health.streaks) > 0 || len(f.state.health.cooldowns) > 0 {
+		if len(f.state.health.Streaks) > 0 || len(f.state.health.Cooldowns) > 0 {
 			t.Errorf("seed %d: streaks have outlasted their job", seed)
 		}
 	}
@@ -182,35 +185,35 @@ func TestBrokenWorkersFailFewInputs(t *testing.T) {
 
 // The rules of a release stay as they are.
 func TestBrokenWorkerEatsJobBelowItsLevel(t *testing.T) {
-	for level, want := range map[uint64]uint64{RestingWorkers - 1: 56, RestingWorkers: 6} {
+	for level, want := range map[uint64]uint64{since.RestingWorkers - 1: 56, since.RestingWorkers: 6} {
 		f := newTimedFarm(t, level, 2, 2, 2)
-		f.breaks(6*second, onFirstWorker)
-		if level < RestingWorkers { // real workers return the tasks that they cannot start
-			f.state.workers.stopAhead(f.state.Worker("w1"))
-			f.state.workers.stopAhead(f.state.Worker("w2"))
+		f.breaks(6*record.Second, onFirstWorker)
+		if level < since.RestingWorkers { // real workers return the tasks that they cannot start
+			f.state.workers.StopAhead(f.state.Worker("w1"))
+			f.state.workers.StopAhead(f.state.Worker("w2"))
 		}
 		f.run(60)
-		if tallied := len(f.state.Job("job").Tallies) > 0; f.state.Failed != want || tallied != (level == RestingWorkers) {
+		if tallied := len(f.state.Job("job").Tallies) > 0; f.state.Failed != want || tallied != (level == since.RestingWorkers) {
 			t.Errorf("level %d: %d inputs have failed, want %d; tallied: %v", level, f.state.Failed, want, tallied)
 		}
 	}
 }
 
 func TestWorkerThatBreaksLaterCoolsDown(t *testing.T) {
-	f := newTimedFarm(t, NewestLevel, 2, 2, 2)
-	f.breaks(10*second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock > 30*second })
+	f := newTimedFarm(t, record.NewestLevel, 2, 2, 2)
+	f.breaks(10*record.Second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock > 30*record.Second })
 	took := f.run(200)
-	if most := 2*2 + manyFailures + probesWithin(took); f.state.Failed == 0 || f.state.Failed > most {
+	if most := 2*2 + workers.ManyFailures + probesWithin(took); f.state.Failed == 0 || f.state.Failed > most {
 		t.Errorf("%d inputs have failed, want 1 to %d", f.state.Failed, most)
 	}
 }
 
 func TestRepairedWorkerReturns(t *testing.T) {
-	f := newTimedFarm(t, NewestLevel, 4, 1)
-	f.breaks(1000*second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock < 10*second })
+	f := newTimedFarm(t, record.NewestLevel, 4, 1)
+	f.breaks(1000*record.Second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock < 10*record.Second })
 	// All four slots work a second after the probe at 33 s, long before its success.
-	if took := f.run(9 + 5); f.state.Failed != 9 || took > 1035*second {
-		t.Errorf("%d inputs have failed, and the job took %d s", f.state.Failed, took/second)
+	if took := f.run(9 + 5); f.state.Failed != 9 || took > 1035*record.Second {
+		t.Errorf("%d inputs have failed, and the job took %d s", f.state.Failed, took/record.Second)
 	}
 }
 
@@ -224,13 +227,13 @@ func TestFailingJobEndsPromptly(t *testing.T) {
 		"all fail":                     {slots: []uint32{1, 4, 16}},
 		"the other worker is occupied": {slots: []uint32{1, 2}, others: 1},
 	} {
-		f := newTimedFarm(t, NewestLevel, c.slots[:c.others]...)
+		f := newTimedFarm(t, record.NewestLevel, c.slots[:c.others]...)
 		for i := range c.others {
-			f.state.Step(&Submit{ID: fmt.Sprint("other", i), Kind: Run, Options: &TaskOptions{Needs: []string{"handler:h"}}})
+			f.state.Step(&record.Submit{ID: fmt.Sprint("other", i), Kind: record.Run, Options: &record.TaskOptions{Needs: []string{"handler:h"}}})
 		}
 		free := int64(0)
 		for i := c.others; i < len(c.slots); i++ {
-			f.state.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: c.slots[i], Has: []string{"handler:h"}})
+			f.state.Step(&record.WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: c.slots[i], Has: []string{"handler:h"}})
 			free += int64(c.slots[i])
 		}
 		f.breaks(0, func(int, string) bool { return true })
@@ -247,18 +250,18 @@ func (f *timedFarm) countPausesAfterLateProbes(counts func(input int) bool) (sum
 	sum = new(int64)
 	failedAt := map[string]int64{} // by worker, if its last attempt fails
 	attempt := f.attempt
-	f.attempt = func(input int, worker string) (Status, int64) {
+	f.attempt = func(input int, worker string) (record.Status, int64) {
 		status, took := attempt(input, worker)
 		last, hasFailed := failedAt[worker]
 		delete(failedAt, worker)
-		if status != Failure {
+		if status != record.Failure {
 			return status, took
 		}
 		failedAt[worker] = f.state.Clock
 		pause := f.state.Clock - last
-		isLateProbe := hasFailed && pause >= 30*second
+		isLateProbe := hasFailed && pause >= 30*record.Second
 		if isLateProbe && counts(input) {
-			*sum += min(10*pause, 600*second)
+			*sum += min(10*pause, 600*record.Second)
 		}
 		return status, took
 	}
@@ -274,13 +277,13 @@ func TestBadInputsCostAMoment(t *testing.T) {
 		for i := range bad {
 			bad[i] = r.IntN(5) == 0
 		}
-		const took = 600 * second
-		delay := 40 * second
+		const took = 600 * record.Second
+		delay := 40 * record.Second
 		inRun := func(input int) bool { return seed%2 == 0 && input >= 60 && input < 120 }
 		if seed%2 == 0 { // A run of bad inputs looks like a broken machine, until a second worker meets it.
 			delay += took
 		}
-		f := newTimedFarm(t, NewestLevel, slots...)
+		f := newTimedFarm(t, record.NewestLevel, slots...)
 		f.breaks(took, func(input int, _ string) bool { return bad[input] || inRun(input) })
 		freeAt := make([]int64, slots[0]+slots[1]+slots[2])
 		for input := range bad {
@@ -290,27 +293,27 @@ func TestBadInputsCostAMoment(t *testing.T) {
 		unluckyPauses := f.countPausesAfterLateProbes(func(input int) bool { return !inRun(input) })
 		got := f.run(len(bad))
 		if most := slices.Max(freeAt) + delay + *unluckyPauses; got > most {
-			t.Errorf("seed %d: the job took %d s, want at most %d", seed, got/second, most/second)
+			t.Errorf("seed %d: the job took %d s, want at most %d", seed, got/record.Second, most/record.Second)
 		}
 	}
 }
 
 func TestRaisedRetriesFinishTheJobElsewhere(t *testing.T) {
-	f := newTimedFarm(t, RaisedRetries-1, 2, 2)
-	if r := f.state.Step(&RaiseRetries{"job", 1}); r.Code != Invalid {
+	f := newTimedFarm(t, since.RaisedRetries-1, 2, 2)
+	if r := f.state.Step(&record.RaiseRetries{ID: "job", Retries: 1}); r.Code != record.Invalid {
 		t.Errorf("below its level: %v", r)
 	}
-	f.state.Step(&RaiseLevel{Level: RaisedRetries})
+	f.state.Step(&record.RaiseLevel{Level: since.RaisedRetries})
 	for _, c := range []struct {
-		RaiseRetries
-		want Code
-	}{{RaiseRetries{"job", 1}, OK}, {RaiseRetries{"job", 0}, Duplicate}, {RaiseRetries{"job", MaxRetries + 1}, Invalid}, {RaiseRetries{"none", 1}, NotFound}} {
+		record.RaiseRetries
+		want record.Code
+	}{{record.RaiseRetries{ID: "job", Retries: 1}, record.OK}, {record.RaiseRetries{ID: "job", Retries: 0}, record.Duplicate}, {record.RaiseRetries{ID: "job", Retries: record.MaxRetries + 1}, record.Invalid}, {record.RaiseRetries{ID: "none", Retries: 1}, record.NotFound}} {
 		if r := f.state.Step(&c.RaiseRetries); r.Code != c.want {
 			t.Errorf("%v: %v, want %v", c.RaiseRetries, r, c.want)
 		}
 	}
 	f.reloads = true
-	f.breaks(second, onFirstWorker)
+	f.breaks(record.Second, onFirstWorker)
 	f.run(20)
 	if f.state.Failed > 0 || f.reported["w0"].Failures == 0 {
 		t.Errorf("%d inputs have failed, after the attempts %v", f.state.Failed, f.reported)
@@ -318,21 +321,21 @@ func TestRaisedRetriesFinishTheJobElsewhere(t *testing.T) {
 }
 
 func TestTalliesAndStreaksAreBounded(t *testing.T) {
-	f := newTimedFarm(t, NewestLevel, slices.Repeat([]uint32{1}, MaxTallies+10)...)
-	f.breaks(second, onFirstWorker)
-	f.run(2 * MaxTallies)
-	if n := len(f.state.Job("job").Tallies); n != MaxTallies {
+	f := newTimedFarm(t, record.NewestLevel, slices.Repeat([]uint32{1}, record.MaxTallies+10)...)
+	f.breaks(record.Second, onFirstWorker)
+	f.run(2 * record.MaxTallies)
+	if n := len(f.state.Job("job").Tallies); n != record.MaxTallies {
 		t.Errorf("the job has %d tallies", n)
 	}
-	one := newSickFarm(t, NewestLevel)
-	one.addWorker("sick", 1, Failure)
-	for i := range 2 * maxStreaks {
+	one := newSickFarm(t, record.NewestLevel)
+	one.addWorker("sick", 1, record.Failure)
+	for i := range 2 * workers.MaxStreaks {
 		job := fmt.Sprint("j", i)
-		one.state.Step(&OpenJob{ID: job})
-		one.state.Step(&Submit{ID: job + ".0", Job: job, Kind: Run})
+		one.state.Step(&record.OpenJob{ID: job})
+		one.state.Step(&record.Submit{ID: job + ".0", Job: job, Kind: record.Run})
 		one.run()
 	}
-	if n := len(one.state.health.streaks[one.state.Worker("sick")]); n != maxStreaks {
+	if n := len(one.state.health.Streaks[one.state.Worker("sick")]); n != workers.MaxStreaks {
 		t.Errorf("the worker has %d streaks", n)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"farm/internal/released"
 	"farm/localfarm"
-	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -293,9 +293,9 @@ func (m *mixed) awaitNewestLevel() {
 	m.until("the feature level did not rise after the last upgrade", func() bool {
 		s, err := m.Status(m.ctx)
 		m.must(err)
-		return s.Level == scheduler.NewestLevel
+		return s.Level == record.NewestLevel
 	})
-	m.note("the farm has the feature level %d", scheduler.NewestLevel)
+	m.note("the farm has the feature level %d", record.NewestLevel)
 }
 
 // compare waits until all nodes have reported the hash of their state after the same log

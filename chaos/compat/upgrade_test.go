@@ -7,7 +7,7 @@ import (
 	"farm/internal/released"
 	"farm/internal/testutil/conform"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Three nodes of the last release are upgraded one by one, while its client and its worker keep
@@ -73,7 +73,7 @@ func (m *mixed) checkNoReturn() {
 	m.must(m.nodes.Terminate(oldNode))
 	out, err := m.command(m.old, "node", "--id", m.nodes.Nodes()[oldNode].ID, "--data", m.folder(oldNode), "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0")
 	if err == nil || !strings.Contains(out, "written by a newer farm") {
-		m.t.Fatalf("the release with the data of level %d: %v\n%s", scheduler.NewestLevel, err, out)
+		m.t.Fatalf("the release with the data of level %d: %v\n%s", record.NewestLevel, err, out)
 	}
 	m.must(m.nodes.Restart(m.ctx, oldNode))
 }

@@ -22,6 +22,7 @@ import (
 	"farm/internal/work/problem"
 	"farm/localfarm"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -32,12 +33,12 @@ const bugEnv = "FARM_TEST_BUG"
 
 var schedulerBugs = map[string]func(state, command any){
 	"command": func(_, command any) {
-		if c, ok := command.(scheduler.Command); ok && bytes.Contains(c.AppendTo(nil), []byte("poison")) {
+		if c, ok := command.(record.Command); ok && bytes.Contains(c.AppendTo(nil), []byte("poison")) {
 			panic("injected")
 		}
 	},
 	"expiry": func(state, _ any) {
-		if task := state.(*scheduler.State).Task("doomed"); task != nil && task.State == scheduler.Failed {
+		if task := state.(*scheduler.State).Task("doomed"); task != nil && task.State == record.Failed {
 			panic("injected")
 		}
 	},

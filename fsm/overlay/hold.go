@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A scan reads a group of any size at one log index, for which it holds a pin. That pin ends as soon as its last
@@ -18,12 +19,12 @@ const MaxHold = time.Hour
 // hold is the part of a pin that only scans need.
 type hold struct {
 	scans  map[uint64]bool
-	moment *scheduler.Moment
+	moment *record.ScanMoment
 	age    time.Duration // since the start of the newest scan, counted by the sweeps
 	bytes  int
 }
 
-func (x *pin) moment() *scheduler.Moment {
+func (x *pin) moment() *record.ScanMoment {
 	if x == nil || x.hold == nil {
 		return nil
 	}
@@ -69,7 +70,7 @@ func (p *past) endHold(x *pin) {
 }
 
 // Moment returns the moment of a log index, or nil unless a scan holds that index.
-func (o *Overlay) Moment(index uint64) *scheduler.Moment { return o.past.use(index).moment() }
+func (o *Overlay) Moment(index uint64) *record.ScanMoment { return o.past.use(index).moment() }
 
 // NamespaceRemoved adds a namespace to the moments that scans hold. The scheduler calls it.
 func (o *Overlay) NamespaceRemoved(name string) {

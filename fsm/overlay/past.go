@@ -12,6 +12,7 @@ import (
 	"farm/internal/base/memory"
 	"farm/internal/chunk"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A reader can pin the current log index. From then on the overlay remembers the values that it replaces
@@ -70,7 +71,7 @@ type pastValue struct {
 // remember saves a record before its change, if a pin needs it.
 func (o *Overlay) remember(key string) {
 	p := o.past
-	if p == nil || len(p.pins) == 0 || !scheduler.IsNamespaceRecord(key) {
+	if p == nil || len(p.pins) == 0 || !record.IsNamespaceRecord(key) {
 		return
 	}
 	newest, list := p.pins[len(p.pins)-1], p.values[key]
@@ -270,7 +271,7 @@ func (o *Overlay) Part(current *scheduler.State, h chunk.Hash) []byte {
 // keptRecords reads any value of a record that a pin keeps. That suits chunks, which never change.
 type keptRecords struct{ *Overlay }
 
-// Get implements scheduler.Records.
+// Get implements record.Records.
 func (r keptRecords) Get(key string) []byte {
 	for _, v := range r.past.values[key] {
 		if v.value != nil {
@@ -287,7 +288,7 @@ type pinnedRecords struct {
 }
 
 // Moment lets the scheduler read the members of loops as they were at the index.
-func (r pinnedRecords) Moment() *scheduler.Moment { return r.at.moment() }
+func (r pinnedRecords) Moment() *record.ScanMoment { return r.at.moment() }
 
 // replaced returns the value of a record at the index, if the record has changed since.
 func (r pinnedRecords) replaced(key string) (value []byte, changed bool) {
@@ -298,7 +299,7 @@ func (r pinnedRecords) replaced(key string) (value []byte, changed bool) {
 	return nil, false
 }
 
-// Get implements scheduler.Records.
+// Get implements record.Records.
 func (r pinnedRecords) Get(key string) []byte {
 	if value, changed := r.replaced(key); changed {
 		return value
@@ -306,7 +307,7 @@ func (r pinnedRecords) Get(key string) []byte {
 	return r.Overlay.Get(key)
 }
 
-// Scan implements scheduler.Records for a prefix that has a group.
+// Scan implements record.Records for a prefix that has a group.
 func (r pinnedRecords) Scan(prefix, from string, fn func(key string, value []byte) bool) {
 	var all []Record
 	r.Overlay.Scan(prefix, from, func(key string, value []byte) bool {

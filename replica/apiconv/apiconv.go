@@ -8,26 +8,26 @@ package apiconv
 
 import (
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Code returns the error code that a client gets when the scheduler refuses a command.
-func Code(c scheduler.Code) api.Code {
+func Code(c record.Code) api.Code {
 	switch c {
-	case scheduler.NotFound:
+	case record.NotFound:
 		return api.Code_NOT_FOUND
-	case scheduler.Conflict, scheduler.Stale:
+	case record.Conflict, record.Stale:
 		return api.Code_CONFLICT
-	case scheduler.Denied:
+	case record.Denied:
 		return api.Code_DENIED
-	case scheduler.Limit:
+	case record.Limit:
 		return api.Code_LIMIT
 	}
 	return api.Code_INVALID
 }
 
 // Refusal returns the error for a result with which the scheduler has refused a command.
-func Refusal(r scheduler.Result) *api.Error {
+func Refusal(r record.Result) *api.Error {
 	e := &api.Error{Code: Code(r.Code), Message: r.Detail}
 	if r.Passing {
 		e.Reason = api.Reason_NO_ROOM

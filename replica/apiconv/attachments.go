@@ -9,7 +9,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // attachedParts returns the parts of a task that attachments provide. a can be nil.
@@ -18,17 +18,17 @@ func attachedParts(a *api.Attachments) kinds.Parts {
 }
 
 // attachmentsOf converts the attachments of a request. It returns nil if there are none.
-func attachmentsOf(a *api.Attachments) (x *scheduler.Attachments, err error) {
+func attachmentsOf(a *api.Attachments) (x *record.Attachments, err error) {
 	if attachedParts(a) == 0 {
 		return nil, nil
 	}
-	x = &scheduler.Attachments{}
+	x = &record.Attachments{}
 	for _, e := range a.Program {
 		m, err := transfer.DecodeManifest(e.GetContent())
 		if m == nil || err != nil {
 			return nil, fmt.Errorf("the program for the architecture %.64q has no valid manifest", e.GetArch())
 		}
-		x.Program = append(x.Program, scheduler.Executable{Arch: e.Arch, Content: *m})
+		x.Program = append(x.Program, record.Executable{Arch: e.Arch, Content: *m})
 	}
 	if x.Shared, err = transfer.DecodeManifest(a.Shared); err != nil {
 		return nil, fmt.Errorf("invalid shared files: %w", err)
@@ -54,12 +54,12 @@ func plainTwinOf(bundle *chunk.Manifest, twin *api.Manifest) (*chunk.Manifest, e
 }
 
 // Attachments describes attachments for workers and clients. The result for nil is nil.
-func Attachments(a *scheduler.Attachments) *api.Attachments {
+func Attachments(a *record.Attachments) *api.Attachments {
 	return showAttachments(a, transfer.EncodeManifest)
 }
 
 // attachedSizes is like Attachments, but only the input has its hashes.
-func attachedSizes(a *scheduler.Attachments) *api.Attachments {
+func attachedSizes(a *record.Attachments) *api.Attachments {
 	return showAttachments(a, func(m *chunk.Manifest) *api.Manifest {
 		if m == nil {
 			return nil
@@ -69,7 +69,7 @@ func attachedSizes(a *scheduler.Attachments) *api.Attachments {
 }
 
 // showAttachments converts the program and the shared bundle with show.
-func showAttachments(a *scheduler.Attachments, show func(*chunk.Manifest) *api.Manifest) *api.Attachments {
+func showAttachments(a *record.Attachments, show func(*chunk.Manifest) *api.Manifest) *api.Attachments {
 	if a == nil {
 		return nil
 	}
@@ -81,29 +81,29 @@ func showAttachments(a *scheduler.Attachments, show func(*chunk.Manifest) *api.M
 }
 
 // attachedTo returns the attachments in options, which can be nil.
-func attachedTo(o *scheduler.TaskOptions) *scheduler.Attachments {
+func attachedTo(o *record.TaskOptions) *record.Attachments {
 	if o == nil {
 		return nil
 	}
 	return o.Attached
 }
 
-func hasProgram(a *scheduler.Attachments) bool { return a != nil && len(a.Program) > 0 }
+func hasProgram(a *record.Attachments) bool { return a != nil && len(a.Program) > 0 }
 
 // onlyInput returns attachments without their program and shared files. a can be nil.
-func onlyInput(a *scheduler.Attachments) *scheduler.Attachments {
+func onlyInput(a *record.Attachments) *record.Attachments {
 	if a == nil {
 		return nil
 	}
-	return &scheduler.Attachments{Input: a.Input}
+	return &record.Attachments{Input: a.Input}
 }
 
 // otherAttachments returns the names of the attachments that differ. a and b can be nil.
-func otherAttachments(a, b *scheduler.Attachments) []string {
+func otherAttachments(a, b *record.Attachments) []string {
 	if a == b {
 		return nil
 	}
-	var x, y scheduler.Attachments
+	var x, y record.Attachments
 	if a != nil {
 		x = *a
 	}
@@ -118,7 +118,7 @@ func otherAttachments(a, b *scheduler.Attachments) []string {
 
 // samePrograms reports whether two programs have a common architecture, and are equal for all common ones.
 // Clients build for the workers that are present, so the same program can come for other architectures.
-func samePrograms(a, b []scheduler.Executable) bool {
+func samePrograms(a, b []record.Executable) bool {
 	common := false
 	for _, x := range a {
 		for _, y := range b {

@@ -5,17 +5,17 @@ import (
 	"slices"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-// attendances has the name of each scheduler.Attendance in the API.
-var attendances = []string{scheduler.Attended: "attended", scheduler.Detached: "detached", scheduler.Held: "held"}
+// attendances has the name of each record.Attendance in the API.
+var attendances = []string{record.Attended: "attended", record.Detached: "detached", record.Held: "held"}
 
 // attendJob returns the command for a request with an attendance.
-func attendJob(q *api.LimitJob) (scheduler.Command, error) {
+func attendJob(q *api.LimitJob) (record.Command, error) {
 	i := slices.Index(attendances, q.Attendance)
 	if i < 0 {
 		return nil, fmt.Errorf("invalid attendance %.32q: use attended, detached or held", q.Attendance)
 	}
-	return &scheduler.AttendJob{ID: q.Id, Attendance: scheduler.Attendance(i)}, nil
+	return &record.AttendJob{ID: q.Id, Attendance: record.Attendance(i)}, nil
 }

@@ -17,6 +17,7 @@ import (
 	"farm/internal/work/taskopts"
 	"farm/internal/work/warning"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // An ID stands for content. A request with the ID of an existing task, job or schedule returns
@@ -25,20 +26,20 @@ import (
 
 // OtherTask compares a submission with the existing task of the same ID. It returns an error
 // message if they describe different work, and "" otherwise.
-func OtherTask(t *scheduler.TaskRecord, c *scheduler.Submit) string {
+func OtherTask(t *record.Task, c *record.Submit) string {
 	return contentError("task", t.ID, t.State.String(), taskDifferences(t, c))
 }
 
 // taskDifferences returns the names of the properties in which a submission differs from a task.
-func taskDifferences(t *scheduler.TaskRecord, c *scheduler.Submit) []string {
+func taskDifferences(t *record.Task, c *record.Submit) []string {
 	switch {
-	case (t.Kind == scheduler.Run) != (c.Kind == scheduler.Run):
+	case (t.Kind == record.Run) != (c.Kind == record.Run):
 		return []string{"work"}
 	case t.Namespace != c.Namespace:
 		return []string{"namespace"}
 	case kindOf(t.Options).Stated() != kindOf(c.Options).Stated():
 		return []string{"kind"}
-	case t.Kind != scheduler.Run:
+	case t.Kind != record.Run:
 		return nil
 	}
 	had, asked := attachedTo(t.Options), attachedTo(c.Options)
@@ -50,7 +51,7 @@ func taskDifferences(t *scheduler.TaskRecord, c *scheduler.Submit) []string {
 
 // OtherKeyHolder returns an error message if a submission cannot take the result of the task that holds its unique key,
 // and "" otherwise. owner is nil if the farm no longer keeps that task.
-func OtherKeyHolder(owner *scheduler.TaskRecord, c *scheduler.Submit) string {
+func OtherKeyHolder(owner *record.Task, c *record.Submit) string {
 	if owner == nil {
 		return ""
 	}
@@ -59,7 +60,7 @@ func OtherKeyHolder(owner *scheduler.TaskRecord, c *scheduler.Submit) string {
 
 // otherJob compares a request with the existing job of the same ID. It returns an error message
 // if they describe different work, and "" otherwise.
-func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
+func otherJob(j *record.Job, c *record.OpenJob) string {
 	var old, asked api.JobSpec
 	attached := otherAttachments(j.Attached, c.Attached)
 	if bytes.Equal(j.Body, c.Body) || proto.Unmarshal(j.Body, &old) != nil || proto.Unmarshal(c.Body, &asked) != nil {
@@ -81,7 +82,7 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 
 // keptSettings returns a sentence for each setting of an existing job that a request would change. These are no conflicts,
 // because the results are often the same.
-func keptSettings(j *scheduler.Job, c *scheduler.OpenJob) (sentences []string) {
+func keptSettings(j *record.Job, c *record.OpenJob) (sentences []string) {
 	var old, asked api.JobSpec
 	if bytes.Equal(j.Body, c.Body) || proto.Unmarshal(j.Body, &old) != nil || proto.Unmarshal(c.Body, &asked) != nil {
 		return nil
@@ -100,14 +101,14 @@ func keptSettings(j *scheduler.Job, c *scheduler.OpenJob) (sentences []string) {
 
 // otherSchedule returns an error message that names the differences between a request and the existing
 // schedule, or "". Options count here, because all future tasks would otherwise ignore the change.
-func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
+func otherSchedule(old *record.Schedule, c *record.PutSchedule) string {
 	what := differing(
 		difference{"times", old.Spec != c.Spec},
 		difference{"time zone", old.Zone != c.Zone},
 		difference{"kind", kindOf(old.Task.Options).Stated() != kindOf(c.Task.Options).Stated()},
 		difference{"namespace", old.Task.Namespace != c.Task.Namespace})
 	what = slices.Concat(what, otherWork(old.Task.Body, c.Task.Body), otherAttachments(attachedTo(old.Task.Options), attachedTo(c.Task.Options)))
-	a, b := schedule(old).Task, schedule(&scheduler.Schedule{Task: c.Task}).Task
+	a, b := schedule(old).Task, schedule(&record.Schedule{Task: c.Task}).Task
 	options := differing(
 		difference{"catch-up", old.CatchUp != c.CatchUp},
 		difference{"engine", a.Work.GetEngine() != b.Work.GetEngine()})
@@ -128,7 +129,7 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 // ReuseBodies replaces the body of each submission by the body of the existing task with the
 // same ID, if both describe the same work. The scheduler compares the bytes of bodies, but the
 // same message can have different encodings.
-func ReuseBodies(s *scheduler.State, submits []*scheduler.Submit) {
+func ReuseBodies(s *scheduler.State, submits []*record.Submit) {
 	for _, c := range submits {
 		if t := s.HolderOf(c.ID); t != nil && OtherTask(t, c) == "" {
 			c.Body = t.ReadBody()
@@ -138,7 +139,7 @@ func ReuseBodies(s *scheduler.State, submits []*scheduler.Submit) {
 
 // keepBody replaces the body in a command by the body of the existing schedule, if both
 // describe the same work. The reason is the same as for ReuseBodies.
-func keepBody(old *scheduler.Schedule, c *scheduler.PutSchedule) {
+func keepBody(old *record.Schedule, c *record.PutSchedule) {
 	var a, b api.Work
 	if old == nil || proto.Unmarshal(old.Task.Body, &a) != nil || proto.Unmarshal(c.Task.Body, &b) != nil {
 		return

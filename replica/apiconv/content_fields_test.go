@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // notCompared has the fields in which a request with an existing ID may differ, each with the reason.
@@ -55,7 +55,7 @@ func TestEachFieldIsComparedForARepeatedID(t *testing.T) {
 	}{
 		"otherWork": {&api.Work{}, func(old, asked []byte) bool { return len(otherWork(old, asked)) > 0 }},
 		"otherJob": {&api.JobSpec{}, func(old, asked []byte) bool {
-			j, c := &scheduler.Job{Body: old}, &scheduler.OpenJob{Body: asked}
+			j, c := &record.Job{Body: old}, &record.OpenJob{Body: asked}
 			return otherJob(j, c) != "" || len(keptSettings(j, c)) > 0
 		}},
 	} {

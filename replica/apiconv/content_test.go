@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestOtherWorkWithSameID(t *testing.T) {
-	submit := func(s *api.Submit) *scheduler.Submit {
+	submit := func(s *api.Submit) *record.Submit {
 		s.Id = "t"
 		c, err := Submit(s)
 		if err != nil {
@@ -24,7 +24,7 @@ func TestOtherWorkWithSameID(t *testing.T) {
 		return &api.Submit{Namespace: "c0", Work: w}
 	}
 	first := submit(work(func(*api.Work) {}))
-	task := &scheduler.TaskRecord{ID: "t", Namespace: first.Namespace, Kind: first.Kind, Body: first.Body}
+	task := &record.Task{ID: "t", Namespace: first.Namespace, Kind: first.Kind, Body: first.Body}
 	other := work(func(*api.Work) {})
 	other.Namespace = "c1"
 	for _, c := range []struct {
@@ -46,7 +46,7 @@ func TestOtherWorkWithSameID(t *testing.T) {
 			t.Errorf("%v: %q, want %q", c.request, got, c.want)
 		}
 	}
-	if got := OtherTask(&scheduler.TaskRecord{ID: "t", Namespace: "c0", Kind: scheduler.Drop}, first); !strings.Contains(got, "different work") {
+	if got := OtherTask(&record.Task{ID: "t", Namespace: "c0", Kind: record.Drop}, first); !strings.Contains(got, "different work") {
 		t.Errorf("a task that removes a namespace: %q", got)
 	}
 }

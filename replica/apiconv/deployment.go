@@ -11,6 +11,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // deploymentOperation continues OperationOf with the calls that concern deployments.
@@ -18,7 +19,7 @@ func deploymentOperation(c *api.Call) *Operation {
 	switch op := c.Op.(type) {
 	case *api.Call_Deploy:
 		shown := &api.GetDeployment{Pattern: op.Deploy.GetDeployment().GetPattern()}
-		return &Operation{Reply: getDeployment(shown, c.By), Command: func(*scheduler.State, int64) (scheduler.Command, error) {
+		return &Operation{Reply: getDeployment(shown, c.By), Command: func(*scheduler.State, int64) (record.Command, error) {
 			return deploy(op.Deploy)
 		}}
 	case *api.Call_RemoveDeployment:
@@ -34,7 +35,7 @@ func deploymentOperation(c *api.Call) *Operation {
 }
 
 // deploy returns the command for a request. An error describes a mistake in the request.
-func deploy(q *api.Deploy) (scheduler.Command, error) {
+func deploy(q *api.Deploy) (record.Command, error) {
 	if len(q.GetOthers()) >= kinds.MaxServicePatterns {
 		return nil, fmt.Errorf("a service can have %d patterns", kinds.MaxServicePatterns)
 	}
@@ -53,7 +54,7 @@ func deploy(q *api.Deploy) (scheduler.Command, error) {
 }
 
 // deployPattern converts a request without its other patterns.
-func deployPattern(q *api.Deploy) (*scheduler.Deploy, error) {
+func deployPattern(q *api.Deploy) (*record.Deploy, error) {
 	v, p := q.GetDeployment(), q.GetDeployment().GetProgram()
 	if p == nil {
 		return nil, errors.New("the deployment has no program")
@@ -75,15 +76,15 @@ func deployPattern(q *api.Deploy) (*scheduler.Deploy, error) {
 			needs = append(needs, kinds.ArchCapability(a.Program[0].Arch))
 		}
 	}
-	d := scheduler.Deployment{Pattern: v.Pattern, Source: v.Source, Restores: v.Restores, Needs: slices.Compact(slices.Sorted(slices.Values(needs))),
+	d := record.Deployment{Pattern: v.Pattern, Source: v.Source, Restores: v.Restores, Needs: slices.Compact(slices.Sorted(slices.Values(needs))),
 		Requires: o.Requires, Attached: o.Attached, Body: task.Body, Methods: v.Methods, Description: v.Description,
 		Type: v.Type, Commit: v.Commit, Slots: v.Slots}
-	return &scheduler.Deploy{Deployment: d, Base: q.Base, Changed: q.Changed, Force: q.Force, Widens: q.Widens}, nil
+	return &record.Deploy{Deployment: d, Base: q.Base, Changed: q.Changed, Force: q.Force, Widens: q.Widens}, nil
 }
 
 func removeDeployment(q *api.RemoveDeployment) *Operation {
 	reply := func(*scheduler.State) *api.Reply { return deploymentReply(&api.Deployment{Pattern: q.GetPattern()}) }
-	o := Change(&scheduler.RemoveDeployment{Pattern: q.GetPattern(), Force: q.GetForce()}, reply)
+	o := Change(&record.RemoveDeployment{Pattern: q.GetPattern(), Force: q.GetForce()}, reply)
 	o.Removes = true
 	return o
 }
@@ -96,7 +97,7 @@ func deploymentReply(v *api.Deployment) *api.Reply {
 // the arguments and files of a deployment can be secrets.
 func seesDeployment(s *scheduler.State, by, pattern string) bool {
 	reader := viewer(s, by)
-	return reader == nil || reader.CoversNamespace(pattern).Code == scheduler.OK
+	return reader == nil || reader.CoversNamespace(pattern).Code == record.OK
 }
 
 func getDeployment(q *api.GetDeployment, by string) View {
@@ -109,7 +110,7 @@ func getDeployment(q *api.GetDeployment, by string) View {
 			return Failure(api.Code_NOT_FOUND, "there is no deployment %.200s", q.GetPattern())
 		}
 		slices.Reverse(versions)
-		at := slices.IndexFunc(versions, func(d *scheduler.Deployment) bool { return q.Version == 0 || d.Version == q.Version })
+		at := slices.IndexFunc(versions, func(d *record.Deployment) bool { return q.Version == 0 || d.Version == q.Version })
 		if at < 0 {
 			oldest := versions[len(versions)-1].Version
 			return Failure(api.Code_NOT_FOUND, "deployment %s has no version %d: the farm keeps %d to %d", q.Pattern, q.Version, oldest, versions[0].Version)
@@ -141,7 +142,7 @@ func listDeployments(by string) View {
 }
 
 // deployment describes a version for clients, without its description. show converts its attachments.
-func deployment(d *scheduler.Deployment, show func(*scheduler.Attachments) *api.Attachments) *api.Deployment {
+func deployment(d *record.Deployment, show func(*record.Attachments) *api.Attachments) *api.Deployment {
 	p := &api.Submit{Kind: string(kinds.Program), Needs: d.Needs, Attached: show(d.Attached), Work: workOf(d)}
 	showRequirements(p, d.Requires)
 	return &api.Deployment{Pattern: d.Pattern, Version: d.Version, Created: d.Created, By: d.By, Source: d.Source, Restores: d.Restores,
@@ -149,7 +150,7 @@ func deployment(d *scheduler.Deployment, show func(*scheduler.Attachments) *api.
 }
 
 // workOf returns the settings that a deployment adds to each call, or nil if this build cannot read them.
-func workOf(d *scheduler.Deployment) *api.Work {
+func workOf(d *record.Deployment) *api.Work {
 	w := &api.Work{}
 	if proto.Unmarshal(d.Body, w) != nil {
 		return nil
@@ -179,7 +180,7 @@ func asDeployedCall(s *api.Submit) *api.Submit {
 
 // CheckArguments returns an error if a new call has another value for an argument than the deployment of its namespace,
 // whose value it would get. If the token by cannot read the deployment, any value counts as another, so that it cannot try guesses.
-func CheckArguments(s *scheduler.State, c *scheduler.Submit, asked map[string]string, by string) error {
+func CheckArguments(s *scheduler.State, c *record.Submit, asked map[string]string, by string) error {
 	d := s.DeploymentOf(c.Namespace)
 	if d == nil || kindOf(c.Options).Name != kinds.Program || s.HolderOf(c.ID) != nil {
 		return nil

@@ -9,6 +9,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The scheduler finds the method in the bytes of a call, whichever other field its work has.
@@ -69,8 +70,8 @@ func TestCallCannotChangeOrGuessAnArgument(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.NewestLevel}, &scheduler.Upload{Hash: hash, Bytes: code}, command} {
-		if r := s.Step(c); r.Code != scheduler.OK {
+	for _, c := range []record.Command{&record.RaiseLevel{Level: record.NewestLevel}, &record.Upload{Hash: hash, Bytes: code}, command} {
+		if r := s.Step(c); r.Code != record.OK {
 			t.Fatalf("%T: %s", c, r.Detail)
 		}
 	}

@@ -3,16 +3,17 @@ package apiconv
 import (
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func detach(id string) *Operation {
-	return Change(&scheduler.Detach{ID: id}, func(*scheduler.State) *api.Reply { return taskReply(&api.Task{Id: id}) })
+	return Change(&record.Detach{ID: id}, func(*scheduler.State) *api.Reply { return taskReply(&api.Task{Id: id}) })
 }
 
 func hear(q *api.Hear) *Operation {
 	return &Operation{
-		Command: func(*scheduler.State, int64) (scheduler.Command, error) {
-			return &scheduler.Hear{ID: q.GetId(), Order: q.GetOrder()}, nil
+		Command: func(*scheduler.State, int64) (record.Command, error) {
+			return &record.Hear{ID: q.GetId(), Order: q.GetOrder()}, nil
 		},
 		Reply: func(s *scheduler.State) *api.Reply {
 			v := &api.Task{Id: q.GetId()}

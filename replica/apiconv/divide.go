@@ -10,6 +10,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/mapjob"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxRepeatedBytes limits the size of everything that the parts of a task repeat, such as its
@@ -17,17 +18,17 @@ import (
 const maxRepeatedBytes = 512 << 10
 
 // MayDivide reports whether a report can need AddParts.
-func MayDivide(c *scheduler.Complete) bool {
+func MayDivide(c *record.Complete) bool {
 	return c.Yield != nil || mayFail(c)
 }
 
 // mayFail reports whether a report can end its attempt with a failure that divides the task. A success
 // can if the scheduler refuses its effects.
-func mayFail(c *scheduler.Complete) bool {
+func mayFail(c *record.Complete) bool {
 	switch c.Status {
-	case scheduler.Failure, scheduler.Permanent, scheduler.Blocked:
+	case record.Failure, record.Permanent, record.Blocked:
 		return true
-	case scheduler.Success:
+	case record.Success:
 		several := c.InputsDone > 1 || strings.HasSuffix(withoutRound(c.Task), foldSuffix)
 		return several && (len(c.Submits) > 0 || c.Access != nil && len(c.Access.Writes) > 0)
 	}
@@ -38,9 +39,9 @@ func mayFail(c *scheduler.Complete) bool {
 // if the report has the final outcome of each input. A failed trial becomes a report that puts the task off, so
 // that no input fails even if the scheduler cannot divide the task now. AddParts also adds the failed inputs, and
 // the parts of a batch that has yielded.
-func AddParts(s *scheduler.State, c *scheduler.Complete) {
+func AddParts(s *scheduler.State, c *record.Complete) {
 	t := s.Task(c.Task)
-	if t == nil || t.Job == "" || t.State != scheduler.Running {
+	if t == nil || t.Job == "" || t.State != record.Running {
 		return
 	}
 	j := s.Job(t.Job)
@@ -64,7 +65,7 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 }
 
 // addPartsForFailure adds the parts into which a batch is divided if its attempt does not succeed.
-func addPartsForFailure(j *scheduler.Job, t *scheduler.TaskRecord, work *api.Work, c *scheduler.Complete) {
+func addPartsForFailure(j *record.Job, t *record.Task, work *api.Work, c *record.Complete) {
 	var o api.Outcome
 	trial := mapjob.IsTrial(work, c.Attempt)
 	if !trial && (proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries && !mayStopWithin(j, &o, len(work.Inputs))) {
@@ -75,8 +76,8 @@ func addPartsForFailure(j *scheduler.Job, t *scheduler.TaskRecord, work *api.Wor
 	most := mostParts(work)
 	if trial {
 		most = min(most, (len(inputs)+mapjob.UsualBatch-1)/mapjob.UsualBatch)
-		if c.Status == scheduler.Failure || c.Status == scheduler.Permanent {
-			c.Status, c.Outcome, c.LargeResult = scheduler.Snoozed, nil, nil
+		if c.Status == record.Failure || c.Status == record.Permanent {
+			c.Status, c.Outcome, c.LargeResult = record.Snoozed, nil, nil
 		}
 	}
 	bounds := partBounds(len(inputs), o.Failed, most)
@@ -95,20 +96,20 @@ func addPartsForFailure(j *scheduler.Job, t *scheduler.TaskRecord, work *api.Wor
 
 // mostParts returns the greatest number of parts for a batch from which the inputs are cut.
 func mostParts(cut *api.Work) int {
-	return min(max(maxRepeatedBytes/proto.Size(cut), 2), scheduler.MaxParts)
+	return min(max(maxRepeatedBytes/proto.Size(cut), 2), record.MaxParts)
 }
 
 // partOf returns the task of a job that runs a batch.
-func partOf(job string, work *api.Work) (scheduler.Part, error) {
+func partOf(job string, work *api.Work) (record.Part, error) {
 	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(work)
-	span := scheduler.Span{First: work.First, Count: uint64(len(work.Inputs))}
-	return scheduler.Part{ID: mapTaskID(job, work.First), Body: body, Span: span}, err
+	span := record.Span{First: work.First, Count: uint64(len(work.Inputs))}
+	return record.Part{ID: mapTaskID(job, work.First), Body: body, Span: span}, err
 }
 
 // addFailedInputs names the failed inputs in a report whose other inputs have results.
-func addFailedInputs(c *scheduler.Complete) {
+func addFailedInputs(c *record.Complete) {
 	var o api.Outcome
-	if c.Status == scheduler.Success || c.InputsDone == 0 || proto.Unmarshal(c.Outcome, &o) != nil {
+	if c.Status == record.Success || c.InputsDone == 0 || proto.Unmarshal(c.Outcome, &o) != nil {
 		return
 	}
 	for _, f := range o.Failed[:min(len(o.Failed), mapjob.LargeBatch)] {
@@ -118,7 +119,7 @@ func addFailedInputs(c *scheduler.Complete) {
 
 // mayStopWithin reports whether the fold of a job may have to end before a result of a batch with n inputs, because
 // an earlier one has failed. A fold takes all results of a task, so that task must be divided.
-func mayStopWithin(j *scheduler.Job, o *api.Outcome, n int) bool {
+func mayStopWithin(j *record.Job, o *api.Outcome, n int) bool {
 	return j != nil && j.Ordered && j.Stop.After > 0 && int(o.Failed[0].GetIndex())+len(o.Failed) < n
 }
 

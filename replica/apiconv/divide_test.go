@@ -8,11 +8,11 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/mapjob"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // newTrial returns a job without retries whose only task is a large batch, and a function that lets its attempt fail.
-func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(scheduler.Status, *api.Outcome)) {
+func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(record.Status, *api.Outcome)) {
 	w = newJobWorld(t, 1)
 	work := &api.Work{Divisible: true}
 	for i := range inputs {
@@ -21,11 +21,11 @@ func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(scheduler.Status
 	s, _ := Submit(&api.Submit{Id: "j.0", Job: "j", Work: work})
 	AddMapSpan(w.State, s, work)
 	w.do(s)
-	return w, func(status scheduler.Status, o *api.Outcome) {
-		c := &scheduler.Complete{Task: "j.0", Attempt: w.Task("j.0").Attempt, Worker: "w", Incarnation: 1, Status: status}
+	return w, func(status record.Status, o *api.Outcome) {
+		c := &record.Complete{Task: "j.0", Attempt: w.Task("j.0").Attempt, Worker: "w", Incarnation: 1, Status: status}
 		c.Outcome, _ = proto.Marshal(o)
 		AddParts(w.State, c)
-		if r := w.do(c); r.Code != scheduler.OK {
+		if r := w.do(c); r.Code != record.OK {
 			t.Fatal(r)
 		}
 	}
@@ -33,7 +33,7 @@ func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(scheduler.Status
 
 func TestFailedTrialBecomesUsualBatches(t *testing.T) {
 	for _, inputs := range []int{mapjob.UsualBatch + 1, 1000, mapjob.LargeBatch} {
-		for _, status := range []scheduler.Status{scheduler.Failure, scheduler.Permanent, scheduler.Blocked} {
+		for _, status := range []record.Status{record.Failure, record.Permanent, record.Blocked} {
 			for _, o := range []*api.Outcome{{}, {Failed: []*api.InputError{{Index: 7}}}} {
 				w, fail := newTrial(t, inputs)
 				fail(status, o)
@@ -65,8 +65,8 @@ func TestTrialThatCannotBeDivided(t *testing.T) {
 	work, _ := Work(w.Task("j.0"))
 	for mapjob.IsTrial(work, w.Task("j.0").Attempt) {
 		attempt := w.Task("j.0").Attempt
-		fail(scheduler.Failure, &api.Outcome{})
-		if task := w.Task("j.0"); task.State != scheduler.Running || task.Attempt != attempt+1 || task.Failures > 0 {
+		fail(record.Failure, &api.Outcome{})
+		if task := w.Task("j.0"); task.State != record.Running || task.Attempt != attempt+1 || task.Failures > 0 {
 			t.Fatalf("after attempt %d: %+v", attempt, task)
 		}
 	}

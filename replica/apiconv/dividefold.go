@@ -9,6 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/mapjob"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -20,8 +21,8 @@ const (
 
 // addFoldFailure completes the report of a fold task. A fold without its results gets work that no
 // worker can decode, so the report lacks the real cause.
-func addFoldFailure(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord, c *scheduler.Complete) {
-	if c.Status != scheduler.Permanent || s.InputOf(t, t.FoldOf) != nil {
+func addFoldFailure(s *scheduler.State, j *record.Job, t *record.Task, c *record.Complete) {
+	if c.Status != record.Permanent || s.InputOf(t, t.FoldOf) != nil {
 		c.Parts = partsOfFold(s, j, t)
 		return
 	}
@@ -33,7 +34,7 @@ func addFoldFailure(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecor
 
 // partsOfFold returns the parts of a fold task that has failed, or nil if it has only one result. The first
 // element is the task itself, with the last results.
-func partsOfFold(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord) (parts []scheduler.Part) {
+func partsOfFold(s *scheduler.State, j *record.Job, t *record.Task) (parts []record.Part) {
 	from := s.Task(t.FoldOf)
 	if j == nil || from == nil || s.FoldIsGivenUp(t) {
 		return nil
@@ -44,12 +45,12 @@ func partsOfFold(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord) 
 	}
 	for part := range slices.Chunk(indexes, (len(indexes)+foldParts-1)/foldParts) {
 		low, high := part[0], part[len(part)-1]
-		span := scheduler.Span{First: first + low, Count: high - low + 1}
+		span := record.Span{First: first + low, Count: high - low + 1}
 		body, err := proto.Marshal(&api.Work{First: span.First, FoldPart: &api.InputRange{First: low, Count: span.Count}})
 		if err != nil {
 			return nil
 		}
-		parts = append(parts, scheduler.Part{ID: fmt.Sprintf("%s/%d-%d%s", from.ID, low, high, foldSuffix), Body: body, Span: span})
+		parts = append(parts, record.Part{ID: fmt.Sprintf("%s/%d-%d%s", from.ID, low, high, foldSuffix), Body: body, Span: span})
 	}
 	own := parts[len(parts)-1]
 	own.ID = t.ID
@@ -57,7 +58,7 @@ func partsOfFold(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord) 
 }
 
 // nameFoldedInput gives the failure of a fold task the first input whose result that task folds.
-func nameFoldedInput(s *scheduler.State, t *scheduler.TaskRecord, f *api.Failure) {
+func nameFoldedInput(s *scheduler.State, t *record.Task, f *api.Failure) {
 	from := s.InputOf(t, t.FoldOf)
 	if from == nil {
 		return
@@ -73,7 +74,7 @@ func nameFoldedInput(s *scheduler.State, t *scheduler.TaskRecord, f *api.Failure
 }
 
 // foldedInputs returns the position of the first input of task from, and the indexes of those whose results t folds.
-func foldedInputs(t, from *scheduler.TaskRecord) (first uint64, indexes []uint64) {
+func foldedInputs(t, from *record.Task) (first uint64, indexes []uint64) {
 	batch, err := Work(from)
 	if err != nil {
 		return 0, nil

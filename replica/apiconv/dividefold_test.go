@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A fold skips only the results for which it fails, and keeps the order of the others. A retry folds the rest, each once.
@@ -52,9 +52,9 @@ func TestBrokenFoldGivesUp(t *testing.T) {
 }
 
 func testBrokenFold(t *testing.T, ordered bool) {
-	w := worldWithBadStart(t, ordered, 2*scheduler.MaxVainFolds, 2*scheduler.MaxVainFolds)
+	w := worldWithBadStart(t, ordered, 2*record.MaxVainFolds, 2*record.MaxVainFolds)
 	w.finish()
-	if j := w.Job("j"); j.Finished == 0 || j.Folds > j.Total+scheduler.MaxVainFolds {
+	if j := w.Job("j"); j.Finished == 0 || j.Folds > j.Total+record.MaxVainFolds {
 		t.Errorf("%d fold tasks for %d batches", j.Folds, j.Total)
 	}
 	want := []uint64{w.inputs - 20, w.inputs - 10}
@@ -72,11 +72,11 @@ func testBrokenFold(t *testing.T, ordered bool) {
 // After the user has mended a fold that was given up, retries of its tasks finish the job.
 func TestRetriedTasksOfAMendedFold(t *testing.T) {
 	tier.Gate(t)
-	w := worldWithBadStart(t, true, scheduler.MaxVainFolds+100, scheduler.MaxVainFolds+100)
+	w := worldWithBadStart(t, true, record.MaxVainFolds+100, record.MaxVainFolds+100)
 	w.finish()
 	w.unfoldable = nil
 	for _, u := range w.Unfinished("j", 0, int(w.inputs)) {
-		if r := w.do(&scheduler.Retry{ID: u.Task}); r.Code != scheduler.OK {
+		if r := w.do(&record.Retry{ID: u.Task}); r.Code != record.OK {
 			t.Fatal(r)
 		}
 		w.finish()
@@ -102,7 +102,7 @@ func worldWithBadStart(t *testing.T, ordered bool, unfoldable, inputs uint64) *j
 // The bounds of batches never decide which results a fold takes after many failures.
 func TestTotalAfterManyFailedFolds(t *testing.T) {
 	tier.Gate(t)
-	const limit, good = scheduler.MaxVainFolds, 40
+	const limit, good = record.MaxVainFolds, 40
 	for _, c := range []struct {
 		ordered    bool
 		unfoldable uint64
@@ -120,22 +120,22 @@ func TestTotalAfterManyFailedFolds(t *testing.T) {
 func TestFoldWithoutResultsNamesTheCause(t *testing.T) {
 	const levelOfRelease = 9
 	w := newJobWorldAt(t, 1, levelOfRelease)
-	end := func(id string, status scheduler.Status, done uint64) {
+	end := func(id string, status record.Status, done uint64) {
 		x := w.Task(id)
-		c := &scheduler.Complete{Task: id, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Epoch: x.Epoch,
+		c := &record.Complete{Task: id, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Epoch: x.Epoch,
 			Status: status, InputsDone: done, Cause: "internal: the worker cannot decode the task"}
 		AddParts(w.State, c)
 		w.Step(c)
 	}
-	w.Step(&scheduler.OpenJob{ID: "k", Fold: "sum"})
-	w.Step(&scheduler.Submit{ID: "a", Job: "k", Kind: scheduler.Run, Inputs: 2})
-	w.Step(&scheduler.SealJob{ID: "k", Total: 1})
-	end("a", scheduler.Permanent, 1)
-	end("a/fold", scheduler.Permanent, 0)
-	w.Step(&scheduler.Replace{Job: "k", Round: 1, Task: "a/fold", Last: true, Items: []scheduler.Replacement{{ID: "a/fold/r1"}}})
-	w.Step(&scheduler.RemoveTask{ID: "a"})
-	w.Step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
-	end("a/fold/r1", scheduler.Permanent, 0)
+	w.Step(&record.OpenJob{ID: "k", Fold: "sum"})
+	w.Step(&record.Submit{ID: "a", Job: "k", Kind: record.Run, Inputs: 2})
+	w.Step(&record.SealJob{ID: "k", Total: 1})
+	end("a", record.Permanent, 1)
+	end("a/fold", record.Permanent, 0)
+	w.Step(&record.Replace{Job: "k", Round: 1, Task: "a/fold", Last: true, Items: []record.Replacement{{ID: "a/fold/r1"}}})
+	w.Step(&record.RemoveTask{ID: "a"})
+	w.Step(&record.RaiseLevel{Level: record.NewestLevel})
+	end("a/fold/r1", record.Permanent, 0)
 
 	const want = "the results of task a are no longer kept, so the fold lacks them"
 	if got := Task(w.Task("a/fold/r1")).GetError().GetMessage(); got != want {

@@ -6,7 +6,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // withEngineNeed adds the need of kinds.EngineLevel to a submission with a default engine.
@@ -22,7 +22,7 @@ func withEngineNeed(s *api.Submit) *api.Submit {
 // withEngineOf returns a repeated submission with the default engine of the existing task of its
 // loop or schedule. The scheduler compares the bytes of the two tasks, so it would otherwise refuse
 // a script that runs again with another FARM_ENGINE.
-func withEngineOf(existing *scheduler.Submit, s *api.Submit) *api.Submit {
+func withEngineOf(existing *record.Submit, s *api.Submit) *api.Submit {
 	var work api.Work
 	if !taskopts.RunsCell(s) || proto.Unmarshal(existing.Body, &work) != nil {
 		return s // the scheduler reports that the tasks differ

@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/command/named"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // hiddenValue replaces the value of an environment variable for a reader who must not learn it. It is
@@ -16,7 +16,7 @@ const hiddenValue = "[hidden by farm]"
 // hideEnvironment removes the values of the environment variables from the work of a task or schedule,
 // unless the reader may see them. The reader is nil in an open farm. owner is the token of the work, and
 // o has its options. Each answer with the variables or the named files of a command must pass here.
-func hideEnvironment(w *api.Work, reader *scheduler.Token, owner string, o *scheduler.TaskOptions) {
+func hideEnvironment(w *api.Work, reader *record.Token, owner string, o *record.TaskOptions) {
 	if len(w.GetEnv()) == 0 || reader == nil || reader.MayReadEnvironment(owner, o) {
 		return
 	}

@@ -10,11 +10,12 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // AddFingerprint lets later tasks reuse the result of a program or command of a map, and lets it ask for an earlier one.
 // It returns an error if the request asks for that, but the task cannot have a fingerprint.
-func AddFingerprint(s *scheduler.State, c *scheduler.Submit, q *api.Submit) error {
+func AddFingerprint(s *scheduler.State, c *record.Submit, q *api.Submit) error {
 	if !q.Reuse && !c.CanReuse() {
 		return nil
 	}
@@ -28,7 +29,7 @@ func AddFingerprint(s *scheduler.State, c *scheduler.Submit, q *api.Submit) erro
 	return nil
 }
 
-func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*scheduler.WorkFingerprint, error) {
+func fingerprintOf(s *scheduler.State, c *record.Submit, q *api.Submit) (*record.WorkFingerprint, error) {
 	job, w := s.Job(c.Job), q.Work
 	if !c.CanReuse() || !w.Divisible || job == nil {
 		return nil, errors.New("only a program or command with one input of a map can reuse a result")
@@ -40,7 +41,7 @@ func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*sch
 	if spec.Here != nil && q.Reuse && len(w.Declared) == 0 {
 		return nil, errors.New("a command in the folder of its client can reuse a result only if it declares files")
 	}
-	f := &scheduler.WorkFingerprint{KeepsFiles: w.KeepFiles, ForFold: spec.FoldCall != "", Terms: reuseTerms(q)}
+	f := &record.WorkFingerprint{KeepsFiles: w.KeepFiles, ForFold: spec.FoldCall != "", Terms: reuseTerms(q)}
 	k := kindOf(c.Options)
 	compared := comparedWork(w)
 	declared := fmt.Appendf(nil, "%x %x %x %x", w.Declared, w.Env, spec.Here.GetEnv(), w.Input)
@@ -63,12 +64,12 @@ func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*sch
 	return f, err
 }
 
-func reuseTerms(q *api.Submit) scheduler.ReuseTerms {
+func reuseTerms(q *api.Submit) record.ReuseTerms {
 	var states []uint64
 	for _, file := range q.Work.GetNamed() {
 		states = append(states, file.State)
 	}
-	return scheduler.ReuseTerms{Named: hashOfStates(states), Repeat: q.Work.GetRepeat(), Job: q.ReuseJob}
+	return record.ReuseTerms{Named: hashOfStates(states), Repeat: q.Work.GetRepeat(), Job: q.ReuseJob}
 }
 
 // NamedFilesLeft returns the state in which an attempt has left its named files. It is zero if no later task may rely on it.
@@ -81,7 +82,7 @@ func NamedFilesLeft(c *api.Complete) chunk.Hash {
 }
 
 // showNamedFiles adds to the description of a task what a client with the token by needs to continue its job.
-func showNamedFiles(v *api.Task, s *scheduler.State, t *scheduler.TaskRecord, w *api.Work, by string) {
+func showNamedFiles(v *api.Task, s *scheduler.State, t *record.Task, w *api.Work, by string) {
 	v.Superseded = len(w.Purpose) > 0 && s.Superseded(t)
 	hideEnvironment(w, viewer(s, by), t.By, t.Options)
 	v.Named = w.Named
@@ -101,7 +102,7 @@ func hashOfStates(states []uint64) chunk.Hash {
 func comparedWork(w *api.Work) *api.Work {
 	w = proto.CloneOf(w)
 	w.First, w.KeepFiles, w.Declared, w.Originals = 0, false, nil, nil
-	w.Named, w.Host, w.Repeat = nil, "", 0 // see scheduler.ReuseTerms
+	w.Named, w.Host, w.Repeat = nil, "", 0 // see record.ReuseTerms
 	w.Folders = nil                        // the first job can have created them
 	w.Exported = nil                       // it only decides whether the command starts
 	return w

@@ -15,6 +15,7 @@ import (
 	"farm/internal/work/resources"
 	"farm/internal/work/warning"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Jobs collects the newest jobs that have a given state. Use NewJobs.
@@ -36,7 +37,7 @@ func NewJobs(state string, limit int) *Jobs {
 const surplusJobs = 1_000
 
 // Add adds jobs. If a job was added before, Add replaces it, because it has finished meanwhile.
-func (l *Jobs) Add(jobs []*scheduler.Job) {
+func (l *Jobs) Add(jobs []*record.Job) {
 	for _, j := range jobs {
 		v := Job(j)
 		if i, there := l.indexes[v.Id]; there {
@@ -95,18 +96,18 @@ func AddWork(s *scheduler.State, v *api.Job) {
 }
 
 // incomplete returns the sentence about a job that lacks the end of its input, or "".
-func incomplete(j *scheduler.Job) string {
+func incomplete(j *record.Job) string {
 	switch {
 	case !j.LacksEnd():
 		return ""
 	case j.Cancelled:
-		return warning.CancelledJob(j.ID, j.AtCancel == scheduler.EndMissing)
+		return warning.CancelledJob(j.ID, j.AtCancel == record.EndMissing)
 	}
 	return warning.OpenJob(j.ID)
 }
 
 // Work decodes the work of a task.
-func Work(t *scheduler.TaskRecord) (*api.Work, error) {
+func Work(t *record.Task) (*api.Work, error) {
 	work := &api.Work{}
 	if err := bulk.Unmarshal(t.ReadBody(), work); err != nil {
 		return nil, fmt.Errorf("cannot read the work of task %s: %w", t.ID, err)
@@ -117,8 +118,8 @@ func Work(t *scheduler.TaskRecord) (*api.Work, error) {
 // failures returns the inputs of a finished task that have no result. A failed task without
 // inputs counts as one failure. A successful task whose result still has to be folded has no
 // failures.
-func failures(t *scheduler.TaskRecord) []*api.Failure {
-	if t.State == scheduler.Succeeded {
+func failures(t *record.Task) []*api.Failure {
+	if t.State == record.Succeeded {
 		return nil
 	}
 	v := Task(t)
@@ -168,22 +169,22 @@ func withoutRound(id string) string {
 
 // retryTasks returns the tasks that try a failed task again, one for each input without a
 // result. Their IDs contain the position of the input and the number of the round.
-func retryTasks(t *scheduler.TaskRecord, round uint64) ([]scheduler.Replacement, error) {
-	if t.State == scheduler.Succeeded {
+func retryTasks(t *record.Task, round uint64) ([]record.Replacement, error) {
+	if t.State == record.Succeeded {
 		return nil, nil // only the fold of its result is missing
 	}
 	base := withoutRound(t.ID)
 	if t.FoldOf != "" {
-		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.ReadBody()}}, nil
+		return []record.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.ReadBody()}}, nil
 	}
 	work, err := Work(t)
 	if err != nil {
 		return nil, err
 	}
 	if len(work.Inputs) <= 1 && work.DividedAfter == 0 {
-		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.ReadBody()}}, nil
+		return []record.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.ReadBody()}}, nil
 	}
-	var out []scheduler.Replacement
+	var out []record.Replacement
 	inputs := work.Inputs
 	keep := mapjob.CutInputs(work)
 	work.DividedAfter = 0
@@ -197,7 +198,7 @@ func retryTasks(t *scheduler.TaskRecord, round uint64) ([]scheduler.Replacement,
 		if len(inputs) == 1 {
 			id = fmt.Sprintf("%s/r%d", base, round)
 		}
-		out = append(out, scheduler.Replacement{ID: id, Body: body})
+		out = append(out, record.Replacement{ID: id, Body: body})
 	}
 	return out, nil
 }
@@ -211,15 +212,15 @@ const (
 )
 
 // ReplaceCommands returns the commands that replace a failed task by tasks that try its inputs again.
-func ReplaceCommands(q *api.RetryJob, t *scheduler.TaskRecord) (out []*scheduler.Replace, err error) {
+func ReplaceCommands(q *api.RetryJob, t *record.Task) (out []*record.Replace, err error) {
 	items, err := retryTasks(t, q.Round)
 	if err != nil {
 		return nil, err
 	}
 	for {
-		cmd := &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, CPUs: q.Cpus, Memory: q.Memory, Timeout: q.Timeout}
+		cmd := &record.Replace{Job: q.Id, Round: q.Round, Task: t.ID, CPUs: q.Cpus, Memory: q.Memory, Timeout: q.Timeout}
 		size := 0
-		for len(items) > 0 && len(cmd.Items) < scheduler.MaxReplacements && (size == 0 || size+len(items[0].Body) <= replaceBytes) {
+		for len(items) > 0 && len(cmd.Items) < record.MaxReplacements && (size == 0 || size+len(items[0].Body) <= replaceBytes) {
 			size += len(items[0].Body)
 			cmd.Items, items = append(cmd.Items, items[0]), items[1:]
 		}
@@ -233,7 +234,7 @@ func ReplaceCommands(q *api.RetryJob, t *scheduler.TaskRecord) (out []*scheduler
 
 // NextSteps returns the next commands of the retry of a job, or the reason why the job cannot be
 // retried. over reports that no other commands follow.
-func (r *Retry) NextSteps(s *scheduler.State) (steps []*scheduler.Replace, over bool, refusal *api.Error) {
+func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, over bool, refusal *api.Error) {
 	q := r.Request
 	j := s.Job(q.Id)
 	switch {
@@ -247,7 +248,7 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*scheduler.Replace, over 
 	case j.LacksEnd() && !q.Resume:
 		return nil, true, Failure(api.Code_CONFLICT, "%s", incomplete(j)).Error
 	case j.Cancelled || j.Resuming:
-		steps = append(steps, &scheduler.Replace{Job: q.Id, Round: q.Round})
+		steps = append(steps, &record.Replace{Job: q.Id, Round: q.Round})
 		for _, t := range s.CancelledFolds(j) {
 			steps = append(steps, raiseTimeout(q, t, withoutItems(q, t)))
 		}
@@ -258,7 +259,7 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*scheduler.Replace, over 
 	list, over := r.nextTasks(s, j)
 	for _, t := range list {
 		// A task with dependencies is replaced, because it cannot always wait for them again.
-		asItIs := j.Resuming && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
+		asItIs := j.Resuming && t.State == record.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
 		// A skipped batch stays one, unless a fold has passed it: that knows only the positions of replacements.
 		staysBatch := t.WasSkipped() && j.Fold == "" && !resizes(q, t)
 		if asItIs || staysBatch || s.OnlyUnfolded(t) {
@@ -280,7 +281,7 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*scheduler.Replace, over 
 }
 
 // keepCheckpoints lets the items of ReplaceCommands take over the checkpoints of their inputs.
-func keepCheckpoints(commands []*scheduler.Replace, t *scheduler.TaskRecord) {
+func keepCheckpoints(commands []*record.Replace, t *record.Task) {
 	inputs := []int{0}
 	if work, err := Work(t); err == nil && len(work.Inputs) > 1 {
 		inputs = missing(Task(t), len(work.Inputs))
@@ -294,17 +295,17 @@ func keepCheckpoints(commands []*scheduler.Replace, t *scheduler.TaskRecord) {
 }
 
 // resizes reports whether a retry asks for other CPUs, memory or time than a task has.
-func resizes(q *api.RetryJob, t *scheduler.TaskRecord) bool {
+func resizes(q *api.RetryJob, t *record.Task) bool {
 	var has resources.Amounts
 	if t.Options != nil && t.Options.Requires != nil {
 		has = t.Options.Requires.Amounts
 	}
-	return t.FoldOf == "" && t.Kind == scheduler.Run && (q.Cpus != 0 && q.Cpus != has.CPUs || q.Memory != 0 && q.Memory != has.Memory || q.Timeout != 0 && q.Timeout != t.Timeout)
+	return t.FoldOf == "" && t.Kind == record.Run && (q.Cpus != 0 && q.Cpus != has.CPUs || q.Memory != 0 && q.Memory != has.Memory || q.Timeout != 0 && q.Timeout != t.Timeout)
 }
 
 // withoutItems returns the step of a retry that creates no task in place of t.
-func withoutItems(q *api.RetryJob, t *scheduler.TaskRecord) *scheduler.Replace {
-	return &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, Last: true}
+func withoutItems(q *api.RetryJob, t *record.Task) *record.Replace {
+	return &record.Replace{Job: q.Id, Round: q.Round, Task: t.ID, Last: true}
 }
 
 // maxFailureBytes is the approximate size of the inputs and reasons in one list of failures.

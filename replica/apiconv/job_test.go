@@ -16,6 +16,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/testutil/seeds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 type memoryRecords map[string][]byte
@@ -54,7 +55,7 @@ type jobWorld struct {
 	failed      map[uint64]bool // inputs that have failed at least once
 	folded      []uint64
 	pending     *Retry
-	steps       []*scheduler.Replace // next steps of pending
+	steps       []*record.Replace // next steps of pending
 
 	unfoldable map[uint64]bool // results for which the fold fails
 	slow       map[uint64]bool // inputs after which a batch yields
@@ -63,7 +64,7 @@ type jobWorld struct {
 }
 
 func newJobWorld(t *testing.T, seed uint64) *jobWorld {
-	return newJobWorldAt(t, seed, scheduler.NewestLevel)
+	return newJobWorldAt(t, seed, record.NewestLevel)
 }
 
 // newJobWorldAt begins at any level, for tests of the records that an old release has written.
@@ -75,14 +76,14 @@ func newJobWorldAt(t *testing.T, seed, level uint64) *jobWorld {
 		w.bad[w.rnd.Uint64N(w.inputs)], w.fatal[w.rnd.Uint64N(w.inputs)] = true, true
 	}
 	w.load()
-	w.do(&scheduler.RaiseLevel{Level: level})
-	w.do(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3})
-	w.do(&scheduler.OpenJob{ID: "j", Fold: "f", Ordered: w.ordered})
+	w.do(&record.RaiseLevel{Level: level})
+	w.do(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3})
+	w.do(&record.OpenJob{ID: "j", Fold: "f", Ordered: w.ordered})
 	return w
 }
 
 // isOld reports whether the world plays release 0.2, which neither counts the inputs of a job nor divides tasks.
-func (w *jobWorld) isOld() bool { return w.Level < scheduler.FloorLevel }
+func (w *jobWorld) isOld() bool { return w.Level < record.FloorLevel }
 
 func (w *jobWorld) load() {
 	var err error
@@ -92,8 +93,8 @@ func (w *jobWorld) load() {
 }
 
 // do applies a command as it is read from the log.
-func (w *jobWorld) do(c scheduler.Command) scheduler.Result {
-	c, err := scheduler.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
+func (w *jobWorld) do(c record.Command) record.Result {
+	c, err := record.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -139,26 +140,26 @@ func (w *jobWorld) submit() {
 	if w.ordered || !w.isOld() {
 		AddMapSpan(w.State, c, work)
 	}
-	if r := w.do(c); r.Code != scheduler.OK {
+	if r := w.do(c); r.Code != record.OK {
 		w.Fatal(r)
 	}
 }
 
 // work ends one attempt, and reports whether there was one.
 func (w *jobWorld) work() bool {
-	running := slices.DeleteFunc(slices.Clone(w.Assigned("w")), func(t *scheduler.TaskRecord) bool { return t.FoldOf != "" && w.Head("f") != t })
+	running := slices.DeleteFunc(slices.Clone(w.Assigned("w")), func(t *record.Task) bool { return t.FoldOf != "" && w.Head("f") != t })
 	if len(running) == 0 {
 		return false
 	}
 	t := running[w.rnd.IntN(len(running))]
-	c := &scheduler.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: w.incarnation, Status: scheduler.Success}
+	c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: w.incarnation, Status: record.Success}
 	if t.FoldOf != "" {
 		c.Epoch, c.BaseVersion = w.Namespace("f").Epoch, w.Namespace("f").Version
 	}
 	before := w.folded
 	switch {
 	case t.Cancelling && (t.FoldOf != "" || w.rnd.IntN(2) == 0):
-		c.Status = scheduler.Stopped
+		c.Status = record.Stopped
 	case t.FoldOf != "":
 		w.fold(t, c)
 	default:
@@ -167,16 +168,16 @@ func (w *jobWorld) work() bool {
 	if MayDivide(c) && !w.isOld() {
 		AddParts(w.State, c)
 	}
-	if r := w.do(c); r.Code != scheduler.OK {
+	if r := w.do(c); r.Code != record.OK {
 		w.Fatal(r)
 	}
-	if t.FoldOf != "" && w.Task(t.ID).State != scheduler.Succeeded {
+	if t.FoldOf != "" && w.Task(t.ID).State != record.Succeeded {
 		w.folded = before
 	}
 	return true
 }
 
-func (w *jobWorld) fold(t *scheduler.TaskRecord, c *scheduler.Complete) {
+func (w *jobWorld) fold(t *record.Task, c *record.Complete) {
 	var o api.Outcome
 	var a api.Assign
 	if err := proto.Unmarshal(w.Task(t.FoldOf).Outcome, &o); err != nil {
@@ -187,7 +188,7 @@ func (w *jobWorld) fold(t *scheduler.TaskRecord, c *scheduler.Complete) {
 	for _, r := range a.Results {
 		n, _ := strconv.ParseUint(string(r), 10, 64)
 		if w.unfoldable[n] {
-			c.Status = scheduler.Failure
+			c.Status = record.Failure
 			c.Outcome, _ = proto.Marshal(&api.Outcome{Failed: []*api.InputError{{}}})
 			return
 		}
@@ -197,32 +198,32 @@ func (w *jobWorld) fold(t *scheduler.TaskRecord, c *scheduler.Complete) {
 }
 
 // call fills the report of an attempt that returns each input as its result.
-func (w *jobWorld) call(t *scheduler.TaskRecord, c *scheduler.Complete) {
+func (w *jobWorld) call(t *record.Task, c *record.Complete) {
 	work, _ := Work(t)
 	o := &api.Outcome{}
 	for i, in := range work.Inputs {
 		n := work.First + uint64(i)
 		if i > 0 && w.slow[n-1] {
-			c.Yield = &scheduler.Yield{Unstarted: uint32(len(work.Inputs) - i)}
+			c.Yield = &record.Yield{Unstarted: uint32(len(work.Inputs) - i)}
 			work.Inputs = work.Inputs[:i]
 			break
 		}
 		w.runs[n]++
 		w.started = append(w.started, n)
 		if w.fatal[n] {
-			o, c.Status, c.InputsDone = &api.Outcome{}, scheduler.Failure, 0
+			o, c.Status, c.InputsDone = &api.Outcome{}, record.Failure, 0
 			break
 		}
 		o.Results = append(o.Results, in)
 		if w.bad[n] {
-			o.Results[i], o.Failed, c.Status = nil, append(o.Failed, &api.InputError{Index: uint32(i)}), scheduler.Failure
+			o.Results[i], o.Failed, c.Status = nil, append(o.Failed, &api.InputError{Index: uint32(i)}), record.Failure
 			continue
 		}
 		c.InputsDone++
 	}
 	for i := range work.Inputs {
 		n := work.First + uint64(i)
-		w.failed[n] = w.failed[n] || w.bad[n] || w.fatal[n] || (w.isOld() && c.Status != scheduler.Success)
+		w.failed[n] = w.failed[n] || w.bad[n] || w.fatal[n] || (w.isOld() && c.Status != record.Success)
 	}
 	c.Outcome, _ = proto.Marshal(o)
 }
@@ -235,7 +236,7 @@ func (w *jobWorld) retry(resume bool) {
 	for over := false; len(w.steps) == 0 && !over; {
 		w.steps, over, _ = w.pending.NextSteps(w.State)
 	}
-	if len(w.steps) == 0 || w.do(w.steps[0]).Code != scheduler.OK {
+	if len(w.steps) == 0 || w.do(w.steps[0]).Code != record.OK {
 		w.pending, w.steps = nil, nil
 		return
 	}
@@ -262,13 +263,13 @@ func (w *jobWorld) play(steps int) {
 		case x < 19:
 			w.work()
 		case x == 19:
-			w.do(&scheduler.CancelJob{ID: "j"})
+			w.do(&record.CancelJob{ID: "j"})
 		case x == 20:
 			w.load()
 		case x == 22: // the worker is killed
-			w.do(&scheduler.WorkerLost{Worker: "w", Incarnation: w.incarnation})
+			w.do(&record.WorkerLost{Worker: "w", Incarnation: w.incarnation})
 			w.incarnation++
-			w.do(&scheduler.WorkerUp{Worker: "w", Incarnation: w.incarnation, Slots: 3})
+			w.do(&record.WorkerUp{Worker: "w", Incarnation: w.incarnation, Slots: 3})
 		case x == 21:
 			w.pending, w.steps = nil, nil // the client and the leader die
 		default:
@@ -283,7 +284,7 @@ func TestJobSucceedsOnlyWithAllResults(t *testing.T) {
 	for seed := range seeds.Range(40, 400) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			const levelOfRelease = 2
-			level := uint64(scheduler.NewestLevel)
+			level := uint64(record.NewestLevel)
 			if seed%4 == 0 {
 				level = levelOfRelease
 			}
@@ -293,11 +294,11 @@ func TestJobSucceedsOnlyWithAllResults(t *testing.T) {
 					w.submit()
 					w.work()
 				}
-				w.do(&scheduler.CancelJob{ID: "j"})
+				w.do(&record.CancelJob{ID: "j"})
 				for range w.rnd.IntN(5) {
 					w.work()
 				}
-				w.do(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
+				w.do(&record.RaiseLevel{Level: record.NewestLevel})
 			}
 			w.play(w.rnd.IntN(150))
 			w.bad, w.fatal = nil, nil
@@ -341,8 +342,8 @@ func TestJobWithExpiredResultFails(t *testing.T) {
 	c, _ := Submit(&api.Submit{Id: "j.0", Job: "j", Keep: 1e9, Work: &api.Work{Inputs: [][]byte{[]byte("0")}}})
 	w.do(c)
 	w.submit()
-	w.do(&scheduler.CancelJob{ID: "j"})
-	w.do(&scheduler.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, InputsDone: 1})
+	w.do(&record.CancelJob{ID: "j"})
+	w.do(&record.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, InputsDone: 1})
 	w.Advance(w.Clock + 2e9)
 	w.retry(false)
 	w.finish()

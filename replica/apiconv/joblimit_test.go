@@ -4,11 +4,11 @@ import (
 	"testing"
 
 	"farm/internal/work/taskopts"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestClientsKnowTheLimitOfConcurrency(t *testing.T) {
-	if taskopts.MaxConcurrency != scheduler.MaxJobConcurrency {
+	if taskopts.MaxConcurrency != record.MaxJobConcurrency {
 		t.Error("clients and the scheduler have different rules")
 	}
 }

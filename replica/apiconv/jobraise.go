@@ -6,12 +6,12 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // raiseTimeout adds the least timeout of a request to a step that retries t, if t has a lower one. It returns the step.
-func raiseTimeout(q *api.RetryJob, t *scheduler.TaskRecord, step *scheduler.Replace) *scheduler.Replace {
-	if t.Kind != scheduler.Run {
+func raiseTimeout(q *api.RetryJob, t *record.Task, step *record.Replace) *record.Replace {
+	if t.Kind != record.Run {
 		return step
 	}
 	limit := taskopts.TimeLimit(time.Duration(t.Timeout), kindOf(t.Options).Name == kinds.Command)
@@ -22,8 +22,8 @@ func raiseTimeout(q *api.RetryJob, t *scheduler.TaskRecord, step *scheduler.Repl
 }
 
 // showChangedLimits adds the limits that retries have changed to the description of a job.
-func showChangedLimits(v *api.Job, j *scheduler.Job) {
-	if l := j.Changed; l != (scheduler.ChangedLimits{}) {
+func showChangedLimits(v *api.Job, j *record.Job) {
+	if l := j.Changed; l != (record.ChangedLimits{}) {
 		v.Changed = &api.JobLimits{Timeout: l.Timeout, Cpus: l.CPUs, Memory: l.Memory}
 	}
 }

@@ -10,13 +10,14 @@ import (
 	"farm/internal/work/names"
 	"farm/internal/work/warning"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // showRules adds the limit of failed inputs to the description of a job, and the reason why the farm has stopped it.
-func showRules(v *api.Job, j *scheduler.Job) {
+func showRules(v *api.Job, j *record.Job) {
 	v.StopAfter, v.KnowsInputs = j.Stop.After, j.Inputs > 0 && j.KnowsInputs()
 	switch {
-	case j.Begin == scheduler.BeginFailed:
+	case j.Begin == record.BeginFailed:
 		v.BeginFailed, v.Stopped = true, warning.FoldNotBegun(j.ID, names.BeginID(j.ID))
 	case j.Stop.Reached:
 		v.StoppedAt, v.Stopped = new(j.Stop.At), warning.StoppedJob(j.ID, j.Stop.At, int(j.Stop.Failed))
@@ -24,7 +25,7 @@ func showRules(v *api.Job, j *scheduler.Job) {
 }
 
 // JobStopped returns the refusal of a submission for a result with JobStopped.
-func JobStopped(r scheduler.Result) *api.Error {
+func JobStopped(r record.Result) *api.Error {
 	return &api.Error{Code: api.Code_CONFLICT, Reason: api.Reason_JOB_STOPPED, Message: r.Detail}
 }
 
@@ -67,7 +68,7 @@ const (
 
 // WithFirstResult adds the position of the first result of task from to the encoded Work that folds all its results.
 // The worker names that input if the fold fails. o is the outcome of from.
-func WithFirstResult(work []byte, from *scheduler.TaskRecord, o *api.Outcome) []byte {
+func WithFirstResult(work []byte, from *record.Task, o *api.Outcome) []byte {
 	index := uint32(0)
 	for _, f := range o.Failed {
 		if f.GetIndex() == index {
@@ -80,7 +81,7 @@ func WithFirstResult(work []byte, from *scheduler.TaskRecord, o *api.Outcome) []
 
 // FoldWork returns the encoded Work of a fold task, with the arguments of its job. It copies them from the job's
 // body, because decoding that would also copy the code and the files for each task.
-func FoldWork(s *scheduler.State, t *scheduler.TaskRecord) (work []byte) {
+func FoldWork(s *scheduler.State, t *record.Task) (work []byte) {
 	j := s.Job(t.Job)
 	if j == nil {
 		return t.ReadBody()

@@ -4,10 +4,11 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/mapjob"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // JobWorkers describes what each worker has done for a job.
-func JobWorkers(s *scheduler.State, j *scheduler.Job) (list []*api.JobWorker) {
+func JobWorkers(s *scheduler.State, j *record.Job) (list []*api.JobWorker) {
 	for _, x := range j.Tallies {
 		list = append(list, &api.JobWorker{Id: x.Worker, Done: x.Done, Failures: x.Failures, Mean: x.Mean(), Rests: s.Rests(x.Worker, j.ID)})
 	}
@@ -15,7 +16,7 @@ func JobWorkers(s *scheduler.State, j *scheduler.Job) (list []*api.JobWorker) {
 }
 
 // OnlyInput returns the input of a task of a map, or nil unless it has exactly one.
-func OnlyInput(t *scheduler.TaskRecord) []byte {
+func OnlyInput(t *record.Task) []byte {
 	if t.InputSpan().Count != 1 {
 		return nil
 	}

@@ -1,9 +1,8 @@
 package apiconv
 
 import (
-	"slices"
-
 	"errors"
+	"slices"
 	"strconv"
 
 	"google.golang.org/protobuf/proto"
@@ -12,18 +11,19 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/chunk/transfer"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // addJournal adds the output, values and files of a loop's rounds. The query can be nil.
-func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.JournalQuery) {
+func addJournal(v *api.Step, s *scheduler.State, token *record.Token, q *api.JournalQuery) {
 	if v.Rounds == 0 {
 		return
 	}
-	j := s.Journal(v.Id, token, scheduler.JournalQuery{
+	j := s.Journal(v.Id, token, record.JournalQuery{
 		Output: q.GetOutput(), FromEntry: q.GetFromEntry(), LastEntries: q.GetLastEntries(),
 		Series: q.GetSeries(), Files: q.GetFiles(), FromBundle: q.GetFromBundle(),
 	})
-	isChange := func(e scheduler.JournalEntry) bool { return e.Kind == scheduler.EntryChanged }
+	isChange := func(e record.JournalEntry) bool { return e.Kind == record.EntryChanged }
 	for _, e := range j.Warnings {
 		if isChange(e) {
 			v.Steering = append(v.Steering, e.Text)
@@ -45,7 +45,7 @@ func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.
 	}
 	// The output of rounds without a journal counts as a dropped entry, for which clients show a note.
 	// A client that follows a loop asks from 0 until it has an entry, and must get the note only once.
-	asksAgain := len(j.Output) == 0 && v.State == scheduler.Running.String()
+	asksAgain := len(j.Output) == 0 && v.State == record.Running.String()
 	if q.Output && q.FromEntry == 0 && j.BeginsLate && !asksAgain {
 		v.Journal.FirstEntry = max(j.FirstEntry, 1)
 	}
@@ -60,7 +60,7 @@ func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.
 
 // addSpace adds the figures of the files and the output. A loop can have files although its present
 // code keeps none.
-func addSpace(v *api.Step, j *scheduler.Journal) {
+func addSpace(v *api.Step, j *record.Journal) {
 	v.FileBytes, v.FilesGaveWayRound, v.OutputBytes = j.FileBytes, j.Space.GaveWayRound, j.Space.OutputBytes
 	if v.KeepsFiles {
 		v.FilesLostRound = j.LostRound
@@ -68,12 +68,12 @@ func addSpace(v *api.Step, j *scheduler.Journal) {
 }
 
 // loopsBySpace returns the loops of State.LoopsBySpace with the figures of their space.
-func loopsBySpace(s *scheduler.State, token *scheduler.Token, onlyFinished bool, limit int) (list []*api.Step) {
+func loopsBySpace(s *scheduler.State, token *record.Token, onlyFinished bool, limit int) (list []*api.Step) {
 	size := 0
 	for _, id := range s.LoopsBySpace(token, onlyFinished, limit) {
 		x := s.StepInfo(id, nil)
 		v := step(x)
-		addSpace(v, s.Journal(id, nil, scheduler.JournalQuery{}))
+		addSpace(v, s.Journal(id, nil, record.JournalQuery{}))
 		if size < maxLoopListBytes {
 			v.Namespaces = x.Group
 		}
@@ -84,7 +84,7 @@ func loopsBySpace(s *scheduler.State, token *scheduler.Token, onlyFinished bool,
 }
 
 // LargestLoops returns some loops that a token sees, and that keep the most files. The token can be nil.
-func LargestLoops(s *scheduler.State, token *scheduler.Token, limit int) []*api.Step {
+func LargestLoops(s *scheduler.State, token *record.Token, limit int) []*api.Step {
 	return loopsBySpace(s, token, false, limit)
 }
 
@@ -96,11 +96,11 @@ func listFinishedLoops(by string) View {
 }
 
 // receiveFiles returns the command for ChangeStep_RECEIVE.
-func receiveFiles(q *api.ChangeStep) scheduler.Command {
-	return &scheduler.ReceiveFiles{Loop: q.GetId(), Journal: string(q.GetJournal()), NextBundle: q.GetNextBundle()}
+func receiveFiles(q *api.ChangeStep) record.Command {
+	return &record.ReceiveFiles{Loop: q.GetId(), Journal: string(q.GetJournal()), NextBundle: q.GetNextBundle()}
 }
 
-func addSeries(v *api.LoopJournal, j *scheduler.Journal) {
+func addSeries(v *api.LoopJournal, j *record.Journal) {
 	for i, round := range j.SeriesRounds {
 		if value, err := strconv.ParseFloat(j.SeriesValues[i], 64); err == nil {
 			v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, round), append(v.SeriesValues, value)
@@ -108,7 +108,7 @@ func addSeries(v *api.LoopJournal, j *scheduler.Journal) {
 	}
 }
 
-func loopEntries(list []scheduler.JournalEntry) (entries []*api.LoopEntry) {
+func loopEntries(list []record.JournalEntry) (entries []*api.LoopEntry) {
 	for _, e := range list {
 		entries = append(entries, &api.LoopEntry{Round: e.Round, Kind: e.Kind, Namespace: e.Scope.Namespace, Text: []byte(e.Text)})
 	}
@@ -116,12 +116,12 @@ func loopEntries(list []scheduler.JournalEntry) (entries []*api.LoopEntry) {
 }
 
 // retryLoop returns the command for ChangeStep_RESUME.
-func retryLoop(s *scheduler.State, id, by string) (scheduler.Command, error) {
+func retryLoop(s *scheduler.State, id, by string) (record.Command, error) {
 	c, r := s.RetryOfLoop(id, by)
 	switch r.Code {
-	case scheduler.OK:
+	case record.OK:
 		return c, nil
-	case scheduler.Denied:
+	case record.Denied:
 		return nil, &transfer.RefusedError{Err: &api.Error{Code: api.Code_DENIED, Message: r.Detail}}
 	}
 	return nil, errors.New(r.Detail)

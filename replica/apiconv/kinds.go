@@ -11,12 +11,12 @@ import (
 	"farm/internal/command/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // kindOf returns the kind of work of a task that a worker runs. Only the options count, because the
 // scheduler has checked the token's right against them.
-func kindOf(o *scheduler.TaskOptions) *kinds.Kind {
+func kindOf(o *record.TaskOptions) *kinds.Kind {
 	if o == nil {
 		return kinds.Of("", "")
 	}
@@ -93,7 +93,7 @@ func checkMethod(s *api.Submit) error {
 }
 
 // addKind states the kind of a submission in its options, and adds the capability that it needs.
-func addKind(o *scheduler.TaskOptions, s *api.Submit) {
+func addKind(o *record.TaskOptions, s *api.Submit) {
 	k := kinds.Of(s.Kind, s.Work.Handler)
 	o.Work = k.Stated()
 	if need := k.Capability(s.Work.Handler); need != "" {
@@ -115,7 +115,7 @@ func checkJobKind(spec *api.JobSpec) error {
 		return errors.New("only commands can run in the folder of their client")
 	case spec.Here != nil:
 		return cmp.Or(here.Check(spec.Here), k.Check(parts))
-	case spec.Handler != "" && !scheduler.ValidName(spec.Handler):
+	case spec.Handler != "" && !record.ValidName(spec.Handler):
 		return names.Name.Check("handler name", spec.Handler)
 	}
 	return k.Check(parts)

@@ -6,12 +6,12 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk/bundle"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestEveryBundleCanBeAttached(t *testing.T) {
-	if bundle.MaxSmallSize != scheduler.MaxAttachedBytes {
-		t.Errorf("a bundle can have %d bytes, but an attachment %d", bundle.MaxSmallSize, scheduler.MaxAttachedBytes)
+	if bundle.MaxSmallSize != record.MaxAttachedBytes {
+		t.Errorf("a bundle can have %d bytes, but an attachment %d", bundle.MaxSmallSize, record.MaxAttachedBytes)
 	}
 }
 

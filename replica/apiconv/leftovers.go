@@ -7,6 +7,8 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // sameFileChoice reports whether two requests agree about the created files. The default suits both other choices.
@@ -28,9 +30,9 @@ func differsOnlyInDefault(old, asked []byte) bool {
 }
 
 // MarkDefaultFiles sets the DefaultSpace of a report with files, unless its task has asked for them.
-func MarkDefaultFiles(s *scheduler.State, c *scheduler.Complete, space uint64) {
+func MarkDefaultFiles(s *scheduler.State, c *record.Complete, space uint64) {
 	t := s.Task(c.Task)
-	if t == nil || t.State != scheduler.Running || s.Level < scheduler.DefaultFiles {
+	if t == nil || t.State != record.Running || s.Level < since.DefaultFiles {
 		return
 	}
 	var work api.Work
@@ -40,7 +42,7 @@ func MarkDefaultFiles(s *scheduler.State, c *scheduler.Complete, space uint64) {
 }
 
 // AskForDefaultFiles returns the body of a task for a worker of release 0.11, which keeps files only on request.
-func AskForDefaultFiles(s *scheduler.State, t *scheduler.TaskRecord, body []byte) []byte {
+func AskForDefaultFiles(s *scheduler.State, t *record.Task, body []byte) []byte {
 	var work api.Work
 	if t.Namespace != "" || proto.Unmarshal(body, &work) != nil || len(work.Inputs) > 1 {
 		return body

@@ -11,6 +11,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/group"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Limits of a list of tasks.
@@ -49,7 +50,7 @@ type lister struct {
 // run adds unfinished tasks, unless the request continues a list behind them. Then it adds
 // finished tasks.
 func (l *lister) run(s *scheduler.State) (err error) {
-	queued, running := scheduler.Queued.String(), scheduler.Running.String()
+	queued, running := record.Queued.String(), record.Running.String()
 	liveOnly := l.q.State == queued || l.q.State == running
 	from := l.q.From
 	if rest, live := strings.CutPrefix(from, livePrefix); live || from == "" {
@@ -67,7 +68,7 @@ func (l *lister) run(s *scheduler.State) (err error) {
 	if l.full() {
 		maxRead = 0
 	}
-	l.list.Next, err = s.FinishedFrom(from, maxRead, func(t *scheduler.TaskRecord) bool {
+	l.list.Next, err = s.FinishedFrom(from, maxRead, func(t *record.Task) bool {
 		if l.matches(t) {
 			l.add(s, t)
 		}
@@ -88,7 +89,7 @@ func (l *lister) addLive(s *scheduler.State, position string) (all bool, err err
 			return false, errPosition
 		}
 	}
-	last, more := s.LiveFrom(after, maxLiveRead, func(t *scheduler.TaskRecord) bool {
+	last, more := s.LiveFrom(after, maxLiveRead, func(t *record.Task) bool {
 		if l.matches(t) {
 			l.add(s, t)
 		}
@@ -104,7 +105,7 @@ func (l *lister) addLive(s *scheduler.State, position string) (all bool, err err
 func (l *lister) full() bool { return len(l.list.Tasks) >= l.limit || l.size >= MaxListBytes }
 
 // matches reports whether a task matches the request.
-func (l *lister) matches(t *scheduler.TaskRecord) bool {
+func (l *lister) matches(t *record.Task) bool {
 	q := l.q
 	switch {
 	case q.State != "" && q.State != t.State.String(), !l.namespaces.Accepts(t.Namespace), q.Job != "" && q.Job != t.Job,
@@ -112,7 +113,7 @@ func (l *lister) matches(t *scheduler.TaskRecord) bool {
 		return false
 	case t.Outdated(): // another task replaced it, because its change no longer fit
 		return false
-	case !t.Handling().ListedFor(q.Job != "", q.State != ""), t.OnlySkipped() && q.State != "" && q.Job == "":
+	case !t.Handling.ListedFor(q.Job != "", q.State != ""), t.OnlySkipped() && q.State != "" && q.Job == "":
 		return false
 	case q.Key == "" && len(q.Needs) == 0:
 		return true
@@ -127,7 +128,7 @@ func (l *lister) matches(t *scheduler.TaskRecord) bool {
 	return true
 }
 
-func (l *lister) add(s *scheduler.State, t *scheduler.TaskRecord) {
+func (l *lister) add(s *scheduler.State, t *record.Task) {
 	v, size := ListedTask(t, l.q.Brief)
 	v.Waiting, v.Alone = s.WaitsFor(t), t.RunsAlone(s.Level)
 	l.list.Tasks, l.size = append(l.list.Tasks, v), l.size+size
@@ -135,7 +136,7 @@ func (l *lister) add(s *scheduler.State, t *scheduler.TaskRecord) {
 
 // ListedTask returns the description of a task for a list, and its size in bytes. A brief one has no
 // results and no output.
-func ListedTask(t *scheduler.TaskRecord, brief bool) (v *api.Task, size int) {
+func ListedTask(t *record.Task, brief bool) (v *api.Task, size int) {
 	v = Task(t)
 	if brief {
 		v.Value, v.ValueShown, v.Results, v.Stdout, v.Stderr = nil, nil, nil, nil, nil

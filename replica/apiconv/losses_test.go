@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestLossesAreShown(t *testing.T) {
@@ -16,7 +16,7 @@ func TestLossesAreShown(t *testing.T) {
 	}
 	w.do(submit)
 	start := func(incarnation uint64) {
-		w.do(&scheduler.WorkerUp{Worker: "spot", Incarnation: incarnation, Slots: 64, Has: []string{"label:a=b"}})
+		w.do(&record.WorkerUp{Worker: "spot", Incarnation: incarnation, Slots: 64, Has: []string{"label:a=b"}})
 	}
 	for incarnation := range uint64(2) {
 		start(incarnation + 1)

@@ -5,6 +5,7 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxGapProbes is the number of positions that one request examines, because log entries wait meanwhile.
@@ -37,7 +38,7 @@ func skipGap(q *api.ListMapTasks) View {
 
 // hasReceived reports whether a map has got the input at a position. An input that is still on its
 // way is no gap.
-func hasReceived(job *scheduler.Job, position uint64) bool {
+func hasReceived(job *record.Job, position uint64) bool {
 	if !job.KnowsInputs() {
 		return position < job.Inputs
 	}

@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A farm of release 0.9 has deleted a removed batch, so the search needs two requests.
@@ -18,14 +19,14 @@ func TestSearchCrossesALongGap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	batch := func(first, inputs uint64) *scheduler.Submit {
+	batch := func(first, inputs uint64) *record.Submit {
 		body, _ := proto.Marshal(&api.Work{First: first, Inputs: slices.Repeat([][]byte{[]byte("1")}, int(inputs))})
-		return &scheduler.Submit{ID: mapTaskID("j", first), Job: "j", Kind: scheduler.Run, Body: body, Inputs: inputs,
-			Options: &scheduler.TaskOptions{Span: scheduler.Span{First: first, Count: inputs}}}
+		return &record.Submit{ID: mapTaskID("j", first), Job: "j", Kind: record.Run, Body: body, Inputs: inputs,
+			Options: &record.TaskOptions{Span: record.Span{First: first, Count: inputs}}}
 	}
-	for _, c := range []scheduler.Command{&scheduler.RaiseLevel{Level: levelOfRelease}, &scheduler.OpenJob{ID: "j"}, batch(0, last), batch(last, 1),
-		batch(last+2, 1), &scheduler.Cancel{ID: "j.0"}, &scheduler.RemoveTask{ID: "j.0"}, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}} {
-		if r := s.Step(c); r.Code != scheduler.OK {
+	for _, c := range []record.Command{&record.RaiseLevel{Level: levelOfRelease}, &record.OpenJob{ID: "j"}, batch(0, last), batch(last, 1),
+		batch(last+2, 1), &record.Cancel{ID: "j.0"}, &record.RemoveTask{ID: "j.0"}, &record.RaiseLevel{Level: record.NewestLevel}} {
+		if r := s.Step(c); r.Code != record.OK {
 			t.Fatalf("%T: %+v", c, r)
 		}
 	}

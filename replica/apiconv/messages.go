@@ -4,6 +4,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Limits of ListMessages.
@@ -21,7 +22,7 @@ func listMessages(q *api.ListMessages, by string) View {
 		}
 		token, list := s.Token(by), &api.MessageList{}
 		for _, id := range q.GetOrigins() {
-			if token != nil && !token.Unrestricted() && token.CoversTask(s.Task(id)).Code != scheduler.OK {
+			if token != nil && !token.Unrestricted() && token.CoversTask(s.Task(id)).Code != record.OK {
 				return Failure(api.Code_DENIED, "token %s does not apply to task %s", by, id)
 			}
 			live, failed, expired := s.MessagesFrom(id, maxFailedMessages-len(list.Failed))
@@ -36,7 +37,7 @@ func listMessages(q *api.ListMessages, by string) View {
 		}
 		addMessagesWithFiles(list, q, s.MessageQueries(), token)
 		for _, name := range q.GetNamespaces() {
-			if s.PermitsNamespace(by, name).Code != scheduler.OK {
+			if s.PermitsNamespace(by, name).Code != record.OK {
 				continue
 			}
 			if hidesTasks := addSteps(list, s, name); hidesTasks {
@@ -53,8 +54,8 @@ func listMessages(q *api.ListMessages, by string) View {
 }
 
 // addMessagesWithFiles adds the messages with files for which a request asks, as far as the token sees them.
-func addMessagesWithFiles(list *api.MessageList, q *api.ListMessages, queries scheduler.MessageQueries, token *scheduler.Token) {
-	var found []*scheduler.TaskRecord
+func addMessagesWithFiles(list *api.MessageList, q *api.ListMessages, queries scheduler.MessageQueries, token *record.Token) {
+	var found []*record.Task
 	var next string
 	switch {
 	case q.GetFilesOfStep() != "":
@@ -78,7 +79,7 @@ func addMessagesWithFiles(list *api.MessageList, q *api.ListMessages, queries sc
 }
 
 // addFailedMessages adds what a token may know about failed messages. The token is nil in an open farm.
-func addFailedMessages(list *api.MessageList, failed []*scheduler.TaskRecord, token *scheduler.Token) {
+func addFailedMessages(list *api.MessageList, failed []*record.Task, token *record.Token) {
 	for _, t := range failed {
 		if token != nil && !token.Sees(t.Scope()) { // a deployed method sends with the rights of its deployment
 			list.Failed = append(list.Failed, namelessFailure("the token does not apply to this failed message"))
@@ -93,5 +94,5 @@ func addFailedMessages(list *api.MessageList, failed []*scheduler.TaskRecord, to
 }
 
 func namelessFailure(reason string) *api.Task {
-	return &api.Task{State: scheduler.Failed.String(), Error: &api.TaskError{Kind: "error", Message: reason}}
+	return &api.Task{State: record.Failed.String(), Error: &api.TaskError{Kind: "error", Message: reason}}
 }

@@ -12,6 +12,8 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/work/nsimport"
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // Operation is a call that needs only the scheduler's state. It applies at most one command, and
@@ -19,7 +21,7 @@ import (
 type Operation struct {
 	// Command returns the command. now is the calendar time. An error describes a mistake in the
 	// request, unless it is a *transfer.RefusedError with another code. Command is nil if the operation only reads.
-	Command func(s *scheduler.State, now int64) (scheduler.Command, error)
+	Command func(s *scheduler.State, now int64) (record.Command, error)
 	// Removes reports whether the command removes something. If that does not exist, an earlier
 	// attempt of the same call has removed it.
 	Removes bool
@@ -32,18 +34,18 @@ type Operation struct {
 type View func(*scheduler.State) *api.Reply
 
 // Change returns an operation that applies a command.
-func Change(c scheduler.Command, reply View) *Operation {
-	return &Operation{Reply: reply, Command: func(*scheduler.State, int64) (scheduler.Command, error) { return c, nil }}
+func Change(c record.Command, reply View) *Operation {
+	return &Operation{Reply: reply, Command: func(*scheduler.State, int64) (record.Command, error) { return c, nil }}
 }
 
 // Accepted reports whether the scheduler has accepted the command, now or at an earlier attempt.
-func (o *Operation) Accepted(r scheduler.Result) bool {
-	return r.Code == scheduler.OK || r.Code == scheduler.Duplicate || r.Code == scheduler.NotFound && o.Removes
+func (o *Operation) Accepted(r record.Result) bool {
+	return r.Code == record.OK || r.Code == record.Duplicate || r.Code == record.NotFound && o.Removes
 }
 
 // Explain adds details that the scheduler does not know to its refusal of the command.
-func (o *Operation) Explain(r scheduler.Result) scheduler.Result {
-	if r.Code == scheduler.Conflict && o.conflict != "" {
+func (o *Operation) Explain(r record.Result) record.Result {
+	if r.Code == record.Conflict && o.conflict != "" {
 		r.Detail = o.conflict
 	}
 	return r
@@ -63,15 +65,15 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_GetWork:
 		return &Operation{Reply: getWork(op.GetWork.Task, c.By)}
 	case *api.Call_Cancel:
-		return Change(&scheduler.Cancel{ID: op.Cancel.Id}, ShowTask(op.Cancel.Id))
+		return Change(&record.Cancel{ID: op.Cancel.Id}, ShowTask(op.Cancel.Id))
 	case *api.Call_Hear:
 		return hear(op.Hear)
 	case *api.Call_Detach:
 		return detach(op.Detach.GetId())
 	case *api.Call_RetryTask:
-		return Change(&scheduler.Retry{ID: op.RetryTask.Id, Request: op.RetryTask.Request}, showRetried(op.RetryTask.Id))
+		return Change(&record.Retry{ID: op.RetryTask.Id, Request: op.RetryTask.Request}, showRetried(op.RetryTask.Id))
 	case *api.Call_DropTask:
-		o := Change(&scheduler.RemoveTask{ID: op.DropTask.Id}, func(*scheduler.State) *api.Reply { return taskReply(&api.Task{Id: op.DropTask.Id}) })
+		o := Change(&record.RemoveTask{ID: op.DropTask.Id}, func(*scheduler.State) *api.Reply { return taskReply(&api.Task{Id: op.DropTask.Id}) })
 		o.Removes = true
 		return o
 
@@ -80,7 +82,7 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_SealJob:
 		return sealJob(op.SealJob)
 	case *api.Call_CancelJob:
-		return Change(&scheduler.CancelJob{ID: op.CancelJob.Id}, ShowJob(op.CancelJob.Id))
+		return Change(&record.CancelJob{ID: op.CancelJob.Id}, ShowJob(op.CancelJob.Id))
 	case *api.Call_LimitJob:
 		return limitJob(op.LimitJob)
 	case *api.Call_ListMapTasks:
@@ -111,7 +113,7 @@ func OperationOf(c *api.Call) *Operation {
 		return putScheduleOperation(op.PutSchedule, c.By)
 	case *api.Call_ChangeSchedule:
 		q := op.ChangeSchedule
-		return &Operation{Reply: changedSchedule(q, c.By), Removes: changes[q.Change] == scheduler.Remove, Command: func(s *scheduler.State, now int64) (scheduler.Command, error) {
+		return &Operation{Reply: changedSchedule(q, c.By), Removes: changes[q.Change] == record.Remove, Command: func(s *scheduler.State, now int64) (record.Command, error) {
 			return changeSchedule(q, s.Schedule(q.Name), now)
 		}}
 	case *api.Call_GetSchedule:
@@ -141,7 +143,7 @@ func ShowTask(id string) View { return getTask(&api.GetTask{Id: id}, "") }
 func showRetried(id string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if s.Task(id) == nil {
-			return taskReply(&api.Task{Id: id, State: scheduler.Queued.String()})
+			return taskReply(&api.Task{Id: id, State: record.Queued.String()})
 		}
 		return ShowTask(id)(s)
 	}
@@ -160,7 +162,7 @@ func getTask(q *api.GetTask, by string) View {
 			v.Options = requestOf(t.Options)
 			fromRecord.Copy(v.Options, t)
 		}
-		if q.Inputs && t.Kind == scheduler.Run {
+		if q.Inputs && t.Kind == record.Run {
 			if work, err := Work(t); err == nil {
 				showInputs(v, work)
 				showNamedFiles(v, s, t, work, by)
@@ -224,8 +226,8 @@ func ShowJob(id string) View {
 }
 
 func openJob(q *api.OpenJob) *Operation {
-	c := &scheduler.OpenJob{ID: q.Id, Fold: q.Spec.GetFoldNamespace(), Earlier: earlierJobs(q.Spec)}
-	command := func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+	c := &record.OpenJob{ID: q.Id, Fold: q.Spec.GetFoldNamespace(), Earlier: earlierJobs(q.Spec)}
+	command := func(s *scheduler.State, _ int64) (record.Command, error) {
 		if q.Spec == nil {
 			return nil, errors.New("the job has no work")
 		}
@@ -238,7 +240,7 @@ func openJob(q *api.OpenJob) *Operation {
 		}
 		spec := q.Spec
 		c.Work = kinds.Of(spec.Kind, spec.Handler).Stated()
-		lacksDefault := spec.Leftovers == api.Leftovers_LEFTOVERS_KEEP && s.Level < scheduler.DefaultFiles
+		lacksDefault := spec.Leftovers == api.Leftovers_LEFTOVERS_KEEP && s.Level < since.DefaultFiles
 		if spec.Attached != nil || c.Fold != "" || lacksDefault {
 			spec = proto.CloneOf(spec)
 			spec.Attached = nil // the state has the manifests only once
@@ -269,31 +271,31 @@ func openJob(q *api.OpenJob) *Operation {
 }
 
 func sealJob(q *api.SealJob) *Operation {
-	return Change(&scheduler.SealJob{ID: q.Id, Total: q.Total, Inputs: q.Inputs}, ShowJob(q.Id))
+	return Change(&record.SealJob{ID: q.Id, Total: q.Total, Inputs: q.Inputs}, ShowJob(q.Id))
 }
 
 func limitJob(q *api.LimitJob) *Operation {
-	return &Operation{Reply: ShowJob(q.GetId()), Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+	return &Operation{Reply: ShowJob(q.GetId()), Command: func(s *scheduler.State, _ int64) (record.Command, error) {
 		if q.GetAttendance() != "" {
 			return attendJob(q)
 		}
 		if q != nil && q.LeastRetries != nil {
-			return &scheduler.RaiseRetries{ID: q.Id, Retries: *q.LeastRetries}, nil
+			return &record.RaiseRetries{ID: q.Id, Retries: *q.LeastRetries}, nil
 		}
 		if q != nil && q.Speculate != nil {
 			return speculateJob(s, q.Id, *q.Speculate)
 		}
 		if q != nil && q.StopAfter != nil {
-			return &scheduler.LimitFailures{ID: q.Id, StopAfter: *q.StopAfter}, nil
+			return &record.LimitFailures{ID: q.Id, StopAfter: *q.StopAfter}, nil
 		}
-		return &scheduler.LimitJob{ID: q.GetId(), Concurrency: q.GetConcurrency()}, nil
+		return &record.LimitJob{ID: q.GetId(), Concurrency: q.GetConcurrency()}, nil
 	}}
 }
 
 // RemoveJob returns the operation that begins the removal of a job. Its reply is due when State.BeingRemoved is false.
 func RemoveJob(id string) *Operation {
 	reply := func(*scheduler.State) *api.Reply { return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: id}}} }
-	return Change(&scheduler.RemoveJob{ID: id}, reply)
+	return Change(&record.RemoveJob{ID: id}, reply)
 }
 
 func listFailures(q *api.ListFailures) View {
@@ -309,7 +311,7 @@ func listFailures(q *api.ListFailures) View {
 // ---- queues and schedules ----
 
 func unpause() *Operation {
-	return Change(&scheduler.EndPause{}, func(*scheduler.State) *api.Reply { return &api.Reply{} })
+	return Change(&record.EndPause{}, func(*scheduler.State) *api.Reply { return &api.Reply{} })
 }
 
 func listQueues(name string) View {
@@ -334,9 +336,9 @@ func showSchedule(name, by string) View {
 // name of the removed schedule, or the changed schedule.
 func changedSchedule(q *api.ChangeSchedule, by string) View {
 	switch changes[q.Change] {
-	case scheduler.RunNow:
-		return showRun(q.Name, scheduler.RunID(q.Name, q.Id))
-	case scheduler.Remove:
+	case record.RunNow:
+		return showRun(q.Name, record.RunID(q.Name, q.Id))
+	case record.Remove:
 		return func(*scheduler.State) *api.Reply {
 			return &api.Reply{Result: &api.Reply_Schedule{Schedule: &api.Schedule{Name: q.Name}}}
 		}

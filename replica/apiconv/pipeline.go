@@ -7,49 +7,50 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxLaterStages is the number of later jobs that the description of a job shows.
 const maxLaterStages = 64
 
 // earlierJobs returns the jobs that a stage names.
-func earlierJobs(spec *api.JobSpec) (list []scheduler.EarlierJob) {
-	add := func(use scheduler.Use, ids []string) {
+func earlierJobs(spec *api.JobSpec) (list []record.EarlierJob) {
+	add := func(use record.Use, ids []string) {
 		for _, id := range ids {
-			list = append(list, scheduler.EarlierJob{ID: id, Use: use})
+			list = append(list, record.EarlierJob{ID: id, Use: use})
 		}
 	}
-	add(scheduler.FromEach, spec.GetFrom())
-	add(scheduler.FromAll, spec.GetFromAll())
-	add(scheduler.AfterAll, spec.GetAfter())
+	add(record.FromEach, spec.GetFrom())
+	add(record.FromAll, spec.GetFromAll())
+	add(record.AfterAll, spec.GetAfter())
 	return list
 }
 
 // showStage adds the fields of a stage to the description of a job. x can be nil.
-func showStage(v *api.Job, x *scheduler.JobStage) {
+func showStage(v *api.Job, x *record.JobStage) {
 	if x == nil {
 		return
 	}
 	v.Skipped, v.SkippedTasks = x.Skipped, x.SkippedTasks
 	for _, e := range x.Earlier {
 		switch e.Use {
-		case scheduler.FromEach:
+		case record.FromEach:
 			v.From = append(v.From, e.ID)
-		case scheduler.FromAll:
+		case record.FromAll:
 			v.FromAll = append(v.FromAll, e.ID)
-		case scheduler.AfterAll:
+		case record.AfterAll:
 			v.After = append(v.After, e.ID)
 		}
 	}
 }
 
 // seenBy selects the jobs that a token can read. nil stands for a token without limits.
-func seenBy(limited *scheduler.Token) func(*scheduler.Job) bool {
-	return func(j *scheduler.Job) bool { return limited == nil || limited.SeesJob(j.By) }
+func seenBy(limited *record.Token) func(*record.Job) bool {
+	return func(j *record.Job) bool { return limited == nil || limited.SeesJob(j.By) }
 }
 
 // ExplainJobAsDependency returns the refusal of a submission, with a better text if the task would wait for a job.
-func ExplainJobAsDependency(s *scheduler.State, q *api.Submit, limited *scheduler.Token, r scheduler.Result) scheduler.Result {
+func ExplainJobAsDependency(s *scheduler.State, q *api.Submit, limited *record.Token, r record.Result) record.Result {
 	for _, id := range q.GetAfter() {
 		if j := s.Job(id); j != nil && seenBy(limited)(j) && s.Task(id) == nil {
 			r.Detail = fmt.Sprintf(`%s is a job, but a task waits only for tasks; start the work with "farm run --after" or "farm map --after", `+
@@ -60,7 +61,7 @@ func ExplainJobAsDependency(s *scheduler.State, q *api.Submit, limited *schedule
 }
 
 // Stages returns api.Job.Stages.
-func Stages(s *scheduler.State, j *scheduler.Job, limited *scheduler.Token) (stages []*api.Job) {
+func Stages(s *scheduler.State, j *record.Job, limited *record.Token) (stages []*api.Job) {
 	members := s.Pipelines.Of(j, maxLaterStages, seenBy(limited))
 	if len(members) == 1 {
 		return nil
@@ -74,7 +75,7 @@ func Stages(s *scheduler.State, j *scheduler.Job, limited *scheduler.Token) (sta
 }
 
 // ShowJobWithStages is like ShowJob, but adds the pipeline of the job.
-func ShowJobWithStages(id string, limited *scheduler.Token) View {
+func ShowJobWithStages(id string, limited *record.Token) View {
 	return func(s *scheduler.State) *api.Reply {
 		reply := ShowJob(id)(s)
 		if v := reply.GetJob(); v != nil {
@@ -89,7 +90,7 @@ func ShowJobWithStages(id string, limited *scheduler.Token) View {
 //
 // Only the round of the named job is known to the client. So a call that a new leader repeats can give the failed inputs
 // of the others one further attempt.
-func PipelineRetries(s *scheduler.State, q *api.RetryJob, limited *scheduler.Token) (requests []*api.RetryJob) {
+func PipelineRetries(s *scheduler.State, q *api.RetryJob, limited *record.Token) (requests []*api.RetryJob) {
 	j := s.Job(q.Id)
 	if j == nil || q.Resume {
 		return []*api.RetryJob{q}

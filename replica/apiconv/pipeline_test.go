@@ -16,6 +16,7 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/testutil/seeds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // testStage is a job of a pipelineWorld. Its result for an input is a checksum of its version, the input and all its products.
@@ -48,13 +49,13 @@ type pipelineWorld struct {
 func newPipelineWorld(t *testing.T, seed uint64) *pipelineWorld {
 	w := &pipelineWorld{T: t, records: memoryRecords{}, twin: memoryRecords{}, rnd: rand.New(rand.NewPCG(seed, 0)), ran: map[string]int{}}
 	w.state = w.load(w.records)
-	w.want(scheduler.OK, &scheduler.FoundCluster{Cluster: "c"})
-	w.want(scheduler.OK, &scheduler.RaiseLevel{Level: scheduler.NewestLevel})
-	w.want(scheduler.OK, &scheduler.Secure{ // commands need that
-		Stage: scheduler.StageSecured, Members: []scheduler.Member{{Node: "n1", Key: scheduler.Fingerprint{1}}},
-		Authority: scheduler.Authority{Certificate: []byte("certificate"), PrivateKey: []byte("key")}, Admin: scheduler.Fingerprint{2},
+	w.want(record.OK, &record.FoundCluster{Cluster: "c"})
+	w.want(record.OK, &record.RaiseLevel{Level: record.NewestLevel})
+	w.want(record.OK, &record.Secure{ // commands need that
+		Stage: record.StageSecured, Members: []record.Member{{Node: "n1", Key: record.Fingerprint{1}}},
+		Authority: record.Authority{Certificate: []byte("certificate"), PrivateKey: []byte("key")}, Admin: record.Fingerprint{2},
 	})
-	w.want(scheduler.OK, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: []string{"kind:command", "level:12"}})
+	w.want(record.OK, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: []string{"kind:command", "level:12"}})
 	return w
 }
 
@@ -66,14 +67,14 @@ func (w *pipelineWorld) load(records memoryRecords) *scheduler.State {
 	return s
 }
 
-func (w *pipelineWorld) do(c scheduler.Command) scheduler.Result {
+func (w *pipelineWorld) do(c record.Command) record.Result {
 	return w.doAt(w.state.Clock+1, c)
 }
 
-func (w *pipelineWorld) doAt(now int64, c scheduler.Command) scheduler.Result {
+func (w *pipelineWorld) doAt(now int64, c record.Command) record.Result {
 	w.Helper()
-	apply := func(s *scheduler.State) scheduler.Result {
-		decoded, err := scheduler.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
+	apply := func(s *scheduler.State) record.Result {
+		decoded, err := record.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -95,7 +96,7 @@ func (w *pipelineWorld) doAt(now int64, c scheduler.Command) scheduler.Result {
 	return r
 }
 
-func (w *pipelineWorld) want(code scheduler.Code, c scheduler.Command) string {
+func (w *pipelineWorld) want(code record.Code, c record.Command) string {
 	w.Helper()
 	r := w.do(c)
 	if r.Code != code {
@@ -118,8 +119,8 @@ func (w *pipelineWorld) add(name string, inputs uint64, spec *api.JobSpec) *test
 	return x
 }
 
-func (w *pipelineWorld) openCommand(x *testStage) *scheduler.OpenJob {
-	c := &scheduler.OpenJob{ID: w.id(x.name), Earlier: earlierJobs(x.spec)}
+func (w *pipelineWorld) openCommand(x *testStage) *record.OpenJob {
+	c := &record.OpenJob{ID: w.id(x.name), Earlier: earlierJobs(x.spec)}
 	for i := range c.Earlier {
 		c.Earlier[i].ID = w.id(c.Earlier[i].ID)
 	}
@@ -132,18 +133,18 @@ func (w *pipelineWorld) submitAll(between func()) {
 	clear(w.ran)
 	for _, x := range w.stages {
 		id := w.id(x.name)
-		w.want(scheduler.OK, w.openCommand(x))
+		w.want(record.OK, w.openCommand(x))
 		if x.stopAfter > 0 {
-			w.want(scheduler.OK, &scheduler.LimitFailures{ID: id, StopAfter: x.stopAfter})
+			w.want(record.OK, &record.LimitFailures{ID: id, StopAfter: x.stopAfter})
 		}
 		for x.sent = 0; x.sent < x.inputs; between() {
-			w.want(scheduler.OK, w.nextBatch(x))
+			w.want(record.OK, w.nextBatch(x))
 		}
-		w.want(scheduler.OK, &scheduler.SealJob{ID: id, Inputs: x.inputs})
+		w.want(record.OK, &record.SealJob{ID: id, Inputs: x.inputs})
 	}
 }
 
-func (w *pipelineWorld) nextBatch(x *testStage) *scheduler.Submit {
+func (w *pipelineWorld) nextBatch(x *testStage) *record.Submit {
 	size := 1 + w.rnd.Uint64N(8)
 	if x.isCommand {
 		size = 1
@@ -158,13 +159,13 @@ func (w *pipelineWorld) nextBatch(x *testStage) *scheduler.Submit {
 	AddMapSpan(w.state, c, work)
 	if x.isCommand {
 		c.Options.Work, c.Options.Needs = "command", []string{"kind:command"}
-		c.Options.Fingerprint = &scheduler.WorkFingerprint{Reuse: true}
+		c.Options.Fingerprint = &record.WorkFingerprint{Reuse: true}
 		copy(c.Options.Fingerprint.Sum[:], fmt.Sprint(x.name, " ", x.version, " ", work.First))
 	}
 	return c
 }
 
-func valueOfProduct(x scheduler.Product) string {
+func valueOfProduct(x record.Product) string {
 	v := Task(x.Task)
 	if x.Task.Options != nil && x.Task.Options.Work != "" {
 		return string(v.Value)
@@ -173,10 +174,10 @@ func valueOfProduct(x scheduler.Product) string {
 }
 
 // productsFor returns what the input of a running task gets, or the reason why it is skipped.
-func (w *pipelineWorld) productsFor(t *scheduler.TaskRecord, position uint64) (values []string, skip string) {
+func (w *pipelineWorld) productsFor(t *record.Task, position uint64) (values []string, skip string) {
 	for i, e := range w.state.Pipelines.EarlierOf(t) {
 		from := position
-		if e.Use != scheduler.FromEach {
+		if e.Use != record.FromEach {
 			from = 0
 		}
 		for x := range w.state.Pipelines.Products(t, i, from) {
@@ -184,7 +185,7 @@ func (w *pipelineWorld) productsFor(t *scheduler.TaskRecord, position uint64) (v
 				return nil, x.Skip
 			}
 			values = append(values, valueOfProduct(x))
-			if e.Use == scheduler.FromEach {
+			if e.Use == record.FromEach {
 				break
 			}
 		}
@@ -202,8 +203,8 @@ func (w *pipelineWorld) work() bool {
 	return true
 }
 
-func (w *pipelineWorld) report(t *scheduler.TaskRecord) {
-	c := &scheduler.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Status: scheduler.Stopped}
+func (w *pipelineWorld) report(t *record.Task) {
+	c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: 1, Status: record.Stopped}
 	c.Duration = int64(time.Second) // so that the worker gets few tasks in advance
 	if !t.Cancelling {
 		c.Outcome, _ = proto.Marshal(w.call(w.stage(strings.TrimRight(t.Job, "0123456789")), t, c))
@@ -211,17 +212,17 @@ func (w *pipelineWorld) report(t *scheduler.TaskRecord) {
 	if MayDivide(c) {
 		AddParts(w.state, c)
 	}
-	w.want(scheduler.OK, c)
+	w.want(record.OK, c)
 }
 
-func (w *pipelineWorld) call(x *testStage, t *scheduler.TaskRecord, c *scheduler.Complete) *api.Outcome {
+func (w *pipelineWorld) call(x *testStage, t *record.Task, c *record.Complete) *api.Outcome {
 	work, _ := Work(t)
 	o := &api.Outcome{}
-	c.Status = scheduler.Success
+	c.Status = record.Success
 	for i := range work.Inputs {
 		position := work.First + uint64(i)
 		if i > 0 && w.rnd.IntN(8) == 0 {
-			c.Yield = &scheduler.Yield{Unstarted: uint32(len(work.Inputs) - i)}
+			c.Yield = &record.Yield{Unstarted: uint32(len(work.Inputs) - i)}
 			break
 		}
 		products, skip := w.productsFor(t, position)
@@ -230,13 +231,13 @@ func (w *pipelineWorld) call(x *testStage, t *scheduler.TaskRecord, c *scheduler
 		case skip != "":
 			failure = &api.TaskError{Kind: "skipped", Message: skip}
 		case x.fatal[position]:
-			c.Status, c.InputsDone = scheduler.Failure, 0
+			c.Status, c.InputsDone = record.Failure, 0
 			return &api.Outcome{Error: &api.TaskError{Kind: "crash"}}
 		case x.bad[position]:
 			failure = &api.TaskError{Kind: "error"}
 		}
 		if failure != nil {
-			c.Status, o.Error = scheduler.Permanent, failure
+			c.Status, o.Error = record.Permanent, failure
 			o.Results, o.Failed = append(o.Results, nil), append(o.Failed, &api.InputError{Index: uint32(i), Error: failure})
 			continue
 		}
@@ -252,7 +253,7 @@ func (w *pipelineWorld) call(x *testStage, t *scheduler.TaskRecord, c *scheduler
 
 func (w *pipelineWorld) finish() {
 	for w.work() || w.state.NextDeadline() == w.state.Clock {
-		w.do(&scheduler.Tick{})
+		w.do(&record.Tick{})
 	}
 }
 
@@ -262,14 +263,14 @@ func (w *pipelineWorld) retry(name string, between func()) {
 	for _, request := range PipelineRetries(w.state, q, nil) {
 		retry := &Retry{Request: request}
 		for over := false; !over; {
-			var steps []*scheduler.Replace
+			var steps []*record.Replace
 			var refusal *api.Error
 			steps, over, refusal = retry.NextSteps(w.state)
 			if refusal != nil {
 				w.Fatal(refusal)
 			}
 			for _, c := range steps {
-				w.want(scheduler.OK, c)
+				w.want(record.OK, c)
 				between()
 			}
 		}
@@ -512,7 +513,7 @@ func TestAnItemPassesAllStagesFirst(t *testing.T) {
 func TestRetryResumesOnlyEarlierCancelledStages(t *testing.T) {
 	w := newChain(t, 10)
 	w.submitAll(func() {})
-	w.want(scheduler.OK, &scheduler.CancelJob{ID: "b1"})
+	w.want(record.OK, &record.CancelJob{ID: "b1"})
 	w.finish()
 	w.retry("a", func() {})
 	w.finish()
@@ -543,7 +544,7 @@ func TestSkippedBatchesStayBatches(t *testing.T) {
 	w.stage("b").isCommand = false
 	w.submitAll(func() {})
 	tasks := w.job("b").Total
-	w.want(scheduler.OK, &scheduler.CancelJob{ID: "a1"})
+	w.want(record.OK, &record.CancelJob{ID: "a1"})
 	w.finish()
 	w.retry("c", func() {})
 	if got := w.job("b"); got.Total != tasks || got.Skipped != 0 {
@@ -560,19 +561,19 @@ func TestStageKeepsItsEarlierJobs(t *testing.T) {
 	w.submitAll(func() {})
 	passDays := func(days int) {
 		for range 2 * days {
-			w.doAt(w.state.Clock+day/2, &scheduler.Tick{})
+			w.doAt(w.state.Clock+day/2, &record.Tick{})
 		}
 	}
 	for w.job("a").Finished == 0 {
 		w.work()
 	}
-	if got := w.want(scheduler.Conflict, &scheduler.RemoveJob{ID: "a1"}); !strings.Contains(got, "job b1 needs") {
+	if got := w.want(record.Conflict, &record.RemoveJob{ID: "a1"}); !strings.Contains(got, "job b1 needs") {
 		t.Error(got)
 	}
-	w.want(scheduler.Conflict, &scheduler.PurgeTask{ID: "a1.0"})
-	w.want(scheduler.OK, &scheduler.WorkerLost{Worker: "w", Incarnation: 1})
+	w.want(record.Conflict, &record.PurgeTask{ID: "a1.0"})
+	w.want(record.OK, &record.WorkerLost{Worker: "w", Incarnation: 1})
 	passDays(20)
-	w.want(scheduler.OK, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: []string{"kind:command", "level:12"}})
+	w.want(record.OK, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: []string{"kind:command", "level:12"}})
 	w.finish()
 	passDays(6)
 	w.stage("b").bad = nil
@@ -580,7 +581,7 @@ func TestStageKeepsItsEarlierJobs(t *testing.T) {
 	w.finish()
 	w.check()
 
-	w.want(scheduler.OK, &scheduler.RemoveJob{ID: "a1"})
+	w.want(record.OK, &record.RemoveJob{ID: "a1"})
 	passDays(20)
 	for key := range w.records {
 		if strings.HasPrefix(key, "jl/") || strings.HasPrefix(key, "h/") || strings.HasPrefix(key, "t/") {
@@ -594,21 +595,21 @@ func TestStagesMustFitTheirEarlierJobs(t *testing.T) {
 	w.add("a", 3, &api.JobSpec{})
 	w.add("b", 4, &api.JobSpec{})
 	w.submitAll(func() {})
-	w.want(scheduler.OK, &scheduler.OpenJob{ID: "open1"})
-	open := func(from ...string) *scheduler.OpenJob {
+	w.want(record.OK, &record.OpenJob{ID: "open1"})
+	open := func(from ...string) *record.OpenJob {
 		return w.openCommand(&testStage{name: "c", spec: &api.JobSpec{From: from}})
 	}
-	w.want(scheduler.NotFound, open("none"))
-	w.want(scheduler.Conflict, open("open"))
-	w.want(scheduler.Invalid, open("a", "b"))
-	w.want(scheduler.Limit, open(slices.Repeat([]string{"a"}, scheduler.MaxEarlierJobs+1)...))
-	w.want(scheduler.OK, open("a"))
+	w.want(record.NotFound, open("none"))
+	w.want(record.Conflict, open("open"))
+	w.want(record.Invalid, open("a", "b"))
+	w.want(record.Limit, open(slices.Repeat([]string{"a"}, record.MaxEarlierJobs+1)...))
+	w.want(record.OK, open("a"))
 	c := &testStage{name: "c", inputs: 4, isCommand: true}
-	w.want(scheduler.OK, w.nextBatch(c))
-	w.want(scheduler.Conflict, &scheduler.SealJob{ID: "c1", Inputs: 1})
+	w.want(record.OK, w.nextBatch(c))
+	w.want(record.Conflict, &record.SealJob{ID: "c1", Inputs: 1})
 	c.sent = 3
-	w.want(scheduler.Conflict, w.nextBatch(c))
-	w.want(scheduler.Invalid, &scheduler.Submit{ID: "other", Job: "c1", Kind: scheduler.Run})
+	w.want(record.Conflict, w.nextBatch(c))
+	w.want(record.Invalid, &record.Submit{ID: "other", Job: "c1", Kind: record.Run})
 }
 
 // The digest of a large job, and the end of a job for which many tasks wait, both take several log entries.
@@ -628,7 +629,7 @@ func TestLargeStagesOverAllItems(t *testing.T) {
 	w.state = w.load(w.records)
 	for w.job("b").Finished == 0 {
 		w.work()
-		w.do(&scheduler.Tick{})
+		w.do(&record.Tick{})
 	}
 	w.state = w.load(w.records)
 	w.finish()

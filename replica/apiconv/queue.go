@@ -3,22 +3,23 @@ package apiconv
 import (
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // setQueue returns the command that changes the settings of a queue.
-func setQueue(q *api.SetQueue) *scheduler.SetQueue {
-	return &scheduler.SetQueue{Name: q.GetName(), Paused: q.Paused, Concurrency: q.Concurrency, KeyConcurrency: q.KeyConcurrency,
+func setQueue(q *api.SetQueue) *record.SetQueue {
+	return &record.SetQueue{Name: q.GetName(), Paused: q.Paused, Concurrency: q.Concurrency, KeyConcurrency: q.KeyConcurrency,
 		Rate: rateOf(q.Rate), KeyRate: rateOf(q.KeyRate)}
 }
 
-func rateOf(r *api.Rate) *scheduler.Rate {
+func rateOf(r *api.Rate) *record.Rate {
 	if r == nil {
 		return nil
 	}
-	return &scheduler.Rate{Count: r.Count, Period: r.Period, Burst: r.Burst}
+	return &record.Rate{Count: r.Count, Period: r.Period, Burst: r.Burst}
 }
 
-func rateView(r scheduler.Rate) *api.Rate {
+func rateView(r record.Rate) *api.Rate {
 	return &api.Rate{Count: r.Count, Period: r.Period, Burst: r.Burst}
 }
 
@@ -35,7 +36,7 @@ func Queues(s *scheduler.State, name string) []*api.Queue {
 	return list
 }
 
-func queueView(i scheduler.QueueInfo) *api.Queue {
+func queueView(i record.QueueInfo) *api.Queue {
 	v := &api.Queue{Name: i.Name, By: i.By, Paused: i.Paused, Concurrency: i.Limits.Concurrency, Rate: rateView(i.Limits.Rate),
 		KeyConcurrency: i.KeyLimits.Concurrency, KeyRate: rateView(i.KeyLimits.Rate),
 		Waiting: uint64(i.Waiting), Running: uint64(i.Running), Delayed: uint64(i.Delayed), Limited: uint64(i.Limited), Parked: new(uint64(i.Parked)), Keys: uint64(i.Keys)}

@@ -6,18 +6,18 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestReadAtCopiesNothing(t *testing.T) {
-	options := &scheduler.TaskOptions{Sharing: &scheduler.Sharing{Imports: []scheduler.Import{{Name: "a"}}}}
+	options := &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "a"}}}}
 	other, _ := proto.Marshal(&api.Work{ReadAt: 9}) // as an input, it must not count
 	for _, want := range []uint64{0, 1, 1 << 40} {
 		body, err := proto.Marshal(&api.Work{Source: `import "ns/a"; a.N`, Input: other, ReadAt: want})
 		if err != nil {
 			t.Fatal(err)
 		}
-		task := &scheduler.TaskRecord{Kind: scheduler.Run, Body: body, Options: options}
+		task := &record.Task{Kind: record.Run, Body: body, Options: options}
 		var got uint64
 		if n := testing.AllocsPerRun(10, func() { got = ReadAt(task) }); got != want || n > 0 {
 			t.Errorf("index %d with %v allocations, want %d with none", got, n, want)

@@ -3,6 +3,7 @@ package apiconv
 import (
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // keepReceipt returns the operation that stores a receipt of a token, or only reads it if the note is empty.
@@ -13,5 +14,5 @@ func keepReceipt(q *api.Receipt, token string) *Operation {
 	if q.GetNote() == "" {
 		return &Operation{Reply: reply}
 	}
-	return Change(&scheduler.KeepReceipt{Key: q.Key, Note: q.Note}, reply)
+	return Change(&record.KeepReceipt{Key: q.Key, Note: q.Note}, reply)
 }

@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The state lists the unfinished tasks of a job by their age, and the parts of a batch are younger
@@ -28,13 +29,13 @@ type Retry struct {
 
 // listedTask is an unfinished task with its inputs. Folds and subtasks have none.
 type listedTask struct {
-	scheduler.Unfinished
-	inputs scheduler.Span
+	record.Unfinished
+	inputs record.Span
 }
 
 // nextTasks returns the next tasks that the retry must handle, which are none while it reads a long
 // list. over reports that no others remain. Expired tasks cannot be tried again.
-func (r *Retry) nextTasks(s *scheduler.State, j *scheduler.Job) (list []*scheduler.TaskRecord, over bool) {
+func (r *Retry) nextTasks(s *scheduler.State, j *record.Job) (list []*record.Task, over bool) {
 	if r.Request.Round < j.Round { // the request repeats an earlier round
 		return nil, true
 	}
@@ -57,7 +58,7 @@ func (r *Retry) nextTasks(s *scheduler.State, j *scheduler.Job) (list []*schedul
 }
 
 // readMore reads a page of the list, and reports whether it was the last one.
-func (r *Retry) readMore(s *scheduler.State, j *scheduler.Job) (isLast bool) {
+func (r *Retry) readMore(s *scheduler.State, j *record.Job) (isLast bool) {
 	page := s.Unfinished(j.ID, r.from, listedPerRead)
 	for _, u := range page {
 		if r.isForNextRound(j, u) {
@@ -72,7 +73,7 @@ func (r *Retry) readMore(s *scheduler.State, j *scheduler.Job) (isLast bool) {
 }
 
 // isForNextRound reports whether a task was created after this retry began.
-func (r *Retry) isForNextRound(j *scheduler.Job, u scheduler.Unfinished) bool {
+func (r *Retry) isForNextRound(j *record.Job, u record.Unfinished) bool {
 	return r.Request.Round == j.Round && u.Order > j.Mark
 }
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // newSerialJob returns a job with a concurrency of 1 and all its inputs. Each even input is slow.
@@ -14,7 +14,7 @@ func newSerialJob(t *testing.T, inputs uint64) *jobWorld {
 	for n := range inputs {
 		w.slow[n] = n%2 == 0
 	}
-	w.do(&scheduler.LimitJob{ID: "j", Concurrency: 1})
+	w.do(&record.LimitJob{ID: "j", Concurrency: 1})
 	for !w.Job("j").Sealed {
 		w.submit()
 	}
@@ -27,7 +27,7 @@ func TestResumedJobContinuesWithItsParts(t *testing.T) {
 	for submitted := w.Job("j").Total; w.Job("j").Total < submitted+2; { // until some parts exist
 		w.work()
 	}
-	w.do(&scheduler.CancelJob{ID: "j"})
+	w.do(&record.CancelJob{ID: "j"})
 	w.finish()
 	if left := len(w.Unfinished("j", 0, 2*listedPerRead)); left <= listedPerRead {
 		t.Fatalf("only %d tasks are unfinished", left)

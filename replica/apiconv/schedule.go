@@ -14,6 +14,8 @@ import (
 	"farm/internal/base/cron"
 	"farm/internal/work/names"
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // missedAfter is the greatest delay with which a schedule still fires as usual. Later it has
@@ -21,10 +23,10 @@ import (
 const missedAfter = time.Minute
 
 // catchUpNames contains the names of the policies in the API.
-var catchUpNames = []string{scheduler.CatchUpNone: "none", scheduler.CatchUpOne: "one", scheduler.CatchUpAll: "all"}
+var catchUpNames = []string{record.CatchUpNone: "none", record.CatchUpOne: "one", record.CatchUpAll: "all"}
 
 // catchUpOf returns the policy of a request. Without a name, an existing schedule keeps its own. old can be nil.
-func catchUpOf(name string, old *scheduler.Schedule) (scheduler.CatchUp, error) {
+func catchUpOf(name string, old *record.Schedule) (record.CatchUp, error) {
 	if name == "" && old != nil {
 		return old.CatchUp, nil
 	}
@@ -32,7 +34,7 @@ func catchUpOf(name string, old *scheduler.Schedule) (scheduler.CatchUp, error) 
 	if i < 0 {
 		return 0, fmt.Errorf("unknown catch-up policy %s: use none, one or all", names.Quote(name))
 	}
-	return scheduler.CatchUp(i), nil
+	return record.CatchUp(i), nil
 }
 
 // schedulePlan computes the times of a schedule.
@@ -67,18 +69,18 @@ func (p schedulePlan) count(first, end int64) uint64 {
 
 // due returns the times for which a schedule must fire now, and its next time afterwards. first
 // is the schedule's current next time.
-func (p schedulePlan) due(policy scheduler.CatchUp, first, now int64) (times []int64, next int64) {
+func (p schedulePlan) due(policy record.CatchUp, first, now int64) (times []int64, next int64) {
 	recent := now - int64(missedAfter)
 	switch {
-	case first > recent || policy == scheduler.CatchUpAll:
-	case policy == scheduler.CatchUpOne:
+	case first > recent || policy == record.CatchUpAll:
+	case policy == record.CatchUpOne:
 		last := p.lastBefore(first, now)
 		return []int64{last}, p.after(max(last, now))
 	default:
 		first = p.after(recent)
 	}
 	for t := first; ; t = p.after(t) {
-		if t > now || len(times) == scheduler.MaxTicks {
+		if t > now || len(times) == record.MaxTicks {
 			return times, t
 		}
 		times = append(times, t)
@@ -111,18 +113,18 @@ func (p schedulePlan) lastFrom(t, now int64) (last int64) {
 }
 
 // maxFiredBytes limits the bodies of the tasks with which a schedule catches up in one command.
-const maxFiredBytes = 4 * scheduler.MaxBodyBytes
+const maxFiredBytes = 4 * record.MaxBodyBytes
 
 // FireSchedule returns the command that fires a schedule for its due times. It returns an error if this
 // build cannot read the schedule.
-func FireSchedule(x *scheduler.Schedule, now int64, level uint64) (*scheduler.FireSchedule, error) {
+func FireSchedule(x *record.Schedule, now int64, level uint64) (*record.FireSchedule, error) {
 	p, err := newPlan(x.Spec, x.Zone)
 	if err != nil {
 		return nil, err
 	}
-	c := &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next}
+	c := &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next}
 	c.Times, c.Next = p.due(x.CatchUp, x.Next, now)
-	if level >= scheduler.CountedMisses {
+	if level >= since.CountedMisses {
 		firstRun := c.Next
 		if len(c.Times) > 0 {
 			firstRun = c.Times[0]
@@ -131,14 +133,14 @@ func FireSchedule(x *scheduler.Schedule, now int64, level uint64) (*scheduler.Fi
 	}
 	// Each task stores the body, and the log cannot divide a command. The other times stay due.
 	fitting := maxFiredBytes / max(len(x.Task.Body), 1)
-	if x.CatchUp == scheduler.CatchUpAll && len(c.Times) > fitting {
+	if x.CatchUp == record.CatchUpAll && len(c.Times) > fitting {
 		c.Times, c.Next = c.Times[:fitting], c.Times[fitting]
 	}
 	return c, nil
 }
 
-// SkipSchedule is scheduler.Refounding.Skip.
-func SkipSchedule(x *scheduler.Schedule, after int64) (next int64, missed uint64, err error) {
+// SkipSchedule is record.Refounding.Skip.
+func SkipSchedule(x *record.Schedule, after int64) (next int64, missed uint64, err error) {
 	p, err := newPlan(x.Spec, x.Zone)
 	if err != nil {
 		return 0, 0, err
@@ -150,7 +152,7 @@ func SkipSchedule(x *scheduler.Schedule, after int64) (next int64, missed uint64
 // RewindSchedule returns the command that gives a schedule an earlier next time, after the calendar was
 // set back to now. It returns nil if the next time is right. The schedule does not fire again
 // for times for which it has already fired. The error is the same as for Tick.
-func RewindSchedule(x *scheduler.Schedule, now int64) (*scheduler.FireSchedule, error) {
+func RewindSchedule(x *record.Schedule, now int64) (*record.FireSchedule, error) {
 	p, err := newPlan(x.Spec, x.Zone)
 	if err != nil {
 		return nil, err
@@ -159,14 +161,14 @@ func RewindSchedule(x *scheduler.Schedule, now int64) (*scheduler.FireSchedule, 
 	if next >= x.Next {
 		return nil, nil
 	}
-	return &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next}, nil
+	return &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next}, nil
 }
 
 // putScheduleOperation returns the operation that creates or changes a schedule for the token by.
 func putScheduleOperation(q *api.PutSchedule, by string) *Operation {
 	name := q.GetSchedule().GetName()
 	o := &Operation{Reply: showSchedule(name, by)}
-	o.Command = func(s *scheduler.State, now int64) (scheduler.Command, error) {
+	o.Command = func(s *scheduler.State, now int64) (record.Command, error) {
 		old := s.Schedule(name)
 		c, err := putSchedule(q, old, now)
 		if err != nil {
@@ -183,7 +185,7 @@ func putScheduleOperation(q *api.PutSchedule, by string) *Operation {
 
 // putSchedule returns the command that creates or changes a schedule. old is the existing
 // schedule of that name, or nil. An error describes a mistake in the request.
-func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*scheduler.PutSchedule, error) {
+func putSchedule(q *api.PutSchedule, old *record.Schedule, now int64) (*record.PutSchedule, error) {
 	s := q.GetSchedule()
 	if s.GetTask() == nil {
 		return nil, errors.New("the schedule has no task")
@@ -212,7 +214,7 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	if old != nil {
 		now = max(now, old.Last) // a schedule fires only once for each time, even if the calendar is set back
 	}
-	c := &scheduler.PutSchedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: catchUp, Task: task,
+	c := &record.PutSchedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: catchUp, Task: task,
 		Next: p.after(now), Replace: q.Replace}
 	keepBody(old, c)
 	if old != nil && !c.Replace && attachedTo(task.Options) != nil && otherAttachments(attachedTo(old.Task.Options), task.Options.Attached) == nil {
@@ -224,17 +226,17 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	return c, nil
 }
 
-var changes = map[string]scheduler.ScheduleChange{"pause": scheduler.Pause, "resume": scheduler.Resume, "remove": scheduler.Remove, "run": scheduler.RunNow,
-	"hand-over": scheduler.HandOver}
+var changes = map[string]record.ScheduleChange{"pause": record.Pause, "resume": record.Resume, "remove": record.Remove, "run": record.RunNow,
+	"hand-over": record.HandOver}
 
 // changeSchedule returns the command that changes a schedule. x is the existing schedule, or
 // nil. An error describes a mistake in the request.
-func changeSchedule(q *api.ChangeSchedule, x *scheduler.Schedule, now int64) (*scheduler.ChangeSchedule, error) {
-	c := &scheduler.ChangeSchedule{Name: q.Name, Change: changes[q.Change], ID: q.Id}
+func changeSchedule(q *api.ChangeSchedule, x *record.Schedule, now int64) (*record.ChangeSchedule, error) {
+	c := &record.ChangeSchedule{Name: q.Name, Change: changes[q.Change], ID: q.Id}
 	switch {
 	case c.Change == 0:
 		return nil, fmt.Errorf("unknown change %q: use pause, resume, remove, run or hand-over", q.Change)
-	case c.Change == scheduler.Resume && x != nil:
+	case c.Change == record.Resume && x != nil:
 		p, err := newPlan(x.Spec, x.Zone)
 		if err != nil {
 			return nil, err
@@ -245,7 +247,7 @@ func changeSchedule(q *api.ChangeSchedule, x *scheduler.Schedule, now int64) (*s
 }
 
 // requestFor returns the request of a submission, without its ID, dates and dependencies.
-func requestFor(t *scheduler.Submit) *api.Submit {
+func requestFor(t *record.Submit) *api.Submit {
 	v := requestOf(t.Options)
 	fromCommand.Copy(v, t)
 	v.Namespace, v.Work, v.Attached = t.Namespace, &api.Work{}, Attachments(attachedTo(t.Options))
@@ -257,19 +259,19 @@ func requestFor(t *scheduler.Submit) *api.Submit {
 
 // schedule describes a schedule for clients. Its task has the options of the original request,
 // except for times that were computed from the log time.
-func schedule(x *scheduler.Schedule) *api.Schedule {
+func schedule(x *record.Schedule) *api.Schedule {
 	return &api.Schedule{Name: x.Name, Spec: x.Spec, Zone: x.Zone, CatchUp: catchUpNames[x.CatchUp], Task: requestFor(x.Task), Paused: x.Paused, Created: x.Created,
 		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By,
 		Skipped: x.Skipped, LastSkip: x.LastSkip}
 }
 
 // ownedSchedule is schedule with the expiry of the token. The end of that token is a problem at once, and not only at the next time.
-func ownedSchedule(s *scheduler.State, x *scheduler.Schedule) *api.Schedule {
+func ownedSchedule(s *scheduler.State, x *record.Schedule) *api.Schedule {
 	v := schedule(x)
 	if owner := s.Token(x.By); owner != nil {
 		v.TokenExpires = token(s, owner).Expires
 	}
-	if _, r := s.ValidToken(x.By); r.Code != scheduler.OK && x.By != "" && !x.Paused {
+	if _, r := s.ValidToken(x.By); r.Code != record.OK && x.By != "" && !x.Paused {
 		v.Problem = cmp.Or(v.Problem, r.Detail)
 	}
 	return v
@@ -280,7 +282,7 @@ func ownedSchedule(s *scheduler.State, x *scheduler.Schedule) *api.Schedule {
 func schedules(s *scheduler.State, by string) (list []*api.Schedule) {
 	reader := viewer(s, by)
 	for _, x := range s.Schedules() {
-		if reader != nil && reader.CoversSchedule(x).Code != scheduler.OK {
+		if reader != nil && reader.CoversSchedule(x).Code != record.OK {
 			continue
 		}
 		v := ownedSchedule(s, x)

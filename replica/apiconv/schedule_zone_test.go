@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/cron"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // plusOne is a zone file for a zone that is always one hour ahead of UTC.
@@ -26,12 +26,12 @@ func TestOnlyStoredSchedulesHaveZonesOfOneMachine(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := &api.PutSchedule{Replace: true, Schedule: &api.Schedule{Name: "n", Spec: "0 3 * * *", Zone: zone, Task: &api.Submit{Work: &api.Work{Source: "1"}}}}
-		for _, old := range []*scheduler.Schedule{nil, {Task: &scheduler.Submit{}}} {
+		for _, old := range []*record.Schedule{nil, {Task: &record.Submit{}}} {
 			if _, err := putSchedule(q, old, 1); errors.Is(err, cron.ErrZone) == (zone == portable) {
 				t.Errorf("%s as a new zone: %v", zone, err)
 			}
 		}
-		stored := &scheduler.Schedule{Spec: "0 3 * * *", Zone: zone, Task: &scheduler.Submit{}}
+		stored := &record.Schedule{Spec: "0 3 * * *", Zone: zone, Task: &record.Submit{}}
 		if c, err := putSchedule(q, stored, 1); err != nil || c.Next != int64(2*time.Hour) {
 			t.Errorf("replace a schedule in %s: %+v, %v", zone, c, err)
 		}

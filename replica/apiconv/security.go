@@ -9,6 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/credential"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // securityOperation returns the operation of a call about tokens, keys, backups or the audit log, or nil.
@@ -20,52 +21,52 @@ func securityOperation(c *api.Call) *Operation {
 	case *api.Call_ListTokens:
 		return &Operation{Reply: listTokens(op.ListTokens.GetAfter())}
 	case *api.Call_RemoveToken:
-		o := Change(&scheduler.RemoveToken{ID: op.RemoveToken.GetId()}, nothing)
+		o := Change(&record.RemoveToken{ID: op.RemoveToken.GetId()}, nothing)
 		o.Removes = true
 		return o
 	case *api.Call_HandOverToken:
-		return Change(&scheduler.HandOverToken{From: op.HandOverToken.GetFrom(), To: op.HandOverToken.GetTo()}, nothing)
+		return Change(&record.HandOverToken{From: op.HandOverToken.GetFrom(), To: op.HandOverToken.GetTo()}, nothing)
 	case *api.Call_RenewToken:
-		return Change(&scheduler.RenewToken{ID: op.RenewToken.GetId()}, nothing)
+		return Change(&record.RenewToken{ID: op.RenewToken.GetId()}, nothing)
 	case *api.Call_ConfirmBackup:
-		return Change(&scheduler.ConfirmBackup{Taken: op.ConfirmBackup.GetTaken()}, nothing)
+		return Change(&record.ConfirmBackup{Taken: op.ConfirmBackup.GetTaken()}, nothing)
 	case *api.Call_ReadAudit:
 		return &Operation{Reply: readAudit(op.ReadAudit.GetAfter())}
 	case *api.Call_Enroll:
-		return &Operation{Reply: nothing, Command: func(*scheduler.State, int64) (scheduler.Command, error) {
+		return &Operation{Reply: nothing, Command: func(*scheduler.State, int64) (record.Command, error) {
 			key, err := Fingerprint(op.Enroll.GetKey())
-			return &scheduler.Enroll{Node: op.Enroll.GetNode(), Instance: op.Enroll.GetInstance(), Key: key}, err
+			return &record.Enroll{Node: op.Enroll.GetNode(), Instance: op.Enroll.GetInstance(), Key: key}, err
 		}}
 	}
 	return nil
 }
 
 // viewer returns the token of a request, or nil if it has none. A token that has just ended applies to nothing.
-func viewer(s *scheduler.State, by string) *scheduler.Token {
+func viewer(s *scheduler.State, by string) *record.Token {
 	if by == "" {
 		return nil
 	}
 	t, _ := s.ValidToken(by)
-	return cmp.Or(t, &scheduler.Token{ID: by})
+	return cmp.Or(t, &record.Token{ID: by})
 }
 
 // Fingerprint returns the fingerprint of a key in a request.
-func Fingerprint(b []byte) (f scheduler.Fingerprint, err error) {
+func Fingerprint(b []byte) (f record.Fingerprint, err error) {
 	if len(b) != len(f) {
 		return f, fmt.Errorf("the fingerprint of a key must have %d bytes, not %d", len(f), len(b))
 	}
-	return scheduler.Fingerprint(b), nil
+	return record.Fingerprint(b), nil
 }
 
 func createToken(q *api.CreateToken) *Operation {
 	key, err := Fingerprint(q.GetKey())
 	t := q.GetToken()
-	c := &scheduler.CreateToken{Lifetime: q.GetLifetime(), Grant: scheduler.Grant{Name: t.GetName(), Key: key, Role: scheduler.Role(t.GetRole()),
+	c := &record.CreateToken{Lifetime: q.GetLifetime(), Grant: record.Grant{Name: t.GetName(), Key: key, Role: record.Role(t.GetRole()),
 		Namespaces: t.GetNamespaces(), Queues: t.GetQueues(), Handlers: t.GetHandlers(), Once: t.GetOnce(), Allow: t.GetAllow()}}
 	return &Operation{
-		Command: func(*scheduler.State, int64) (scheduler.Command, error) { return c, err },
+		Command: func(*scheduler.State, int64) (record.Command, error) { return c, err },
 		Reply: func(s *scheduler.State) *api.Reply {
-			return &api.Reply{Result: &api.Reply_Security{Security: Security(s, scheduler.TokenID(c.Name, key))}}
+			return &api.Reply{Result: &api.Reply_Security{Security: Security(s, record.TokenID(c.Name, key))}}
 		},
 	}
 }
@@ -85,7 +86,7 @@ func listTokens(after string) View {
 	}
 }
 
-func token(s *scheduler.State, t *scheduler.Token) *api.Token {
+func token(s *scheduler.State, t *record.Token) *api.Token {
 	calendar := func(logTime int64) int64 {
 		if logTime == 0 {
 			return 0
@@ -106,7 +107,7 @@ func readAudit(after uint64) View {
 	}
 }
 
-var stageNames = [...]string{scheduler.StageOpen: "open", scheduler.StageNodes: "open", scheduler.StageTokens: "mixed", scheduler.StageSecured: "secured"}
+var stageNames = [...]string{record.StageOpen: "open", record.StageNodes: "open", record.StageTokens: "mixed", record.StageSecured: "secured"}
 
 // Security describes the security of the farm, and the token with an ID if it is valid.
 func Security(s *scheduler.State, id string) *api.Security {
@@ -124,7 +125,7 @@ func Security(s *scheduler.State, id string) *api.Security {
 // OnlyAccessesVariable reports whether a task only reads or sets a variable. Such a task can still
 // run the JSON methods of the variable's type. Their author must not gain the rights of the reader,
 // so the task must submit nothing.
-func OnlyAccessesVariable(t *scheduler.TaskRecord) bool {
+func OnlyAccessesVariable(t *record.Task) bool {
 	if t == nil || t.By == "" || t.Namespace == "" {
 		return false
 	}

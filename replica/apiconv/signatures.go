@@ -4,6 +4,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/program/deploycheck"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // listMethods shows what a caller must know about a deployment. The settings and the fields stay hidden from it.
@@ -23,7 +24,7 @@ func listMethods(namespace, by string) View {
 }
 
 // signatures describes the methods of a version. It returns nil if this build cannot read the description.
-func signatures(d *scheduler.Deployment) (list []*api.Signature) {
+func signatures(d *record.Deployment) (list []*api.Signature) {
 	description, err := deploycheck.Decode(d.Description)
 	if err != nil {
 		return nil

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestDeploymentKeepsItsStoredNeeds(t *testing.T) {
@@ -15,7 +15,7 @@ func TestDeploymentKeepsItsStoredNeeds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if needs := c.(*scheduler.Deploy).Deployment.Needs; !slices.Equal(needs, want) {
+		if needs := c.(*record.Deploy).Deployment.Needs; !slices.Equal(needs, want) {
 			t.Errorf("a deployment with %d slots needs %v", slots, needs)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/command/here"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A leader must not propose SpeculateJob for a job with --here, whatever the client has checked.
@@ -30,8 +31,8 @@ func TestSpeculateJobIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
-		s.Step(&scheduler.OpenJob{ID: "j", Body: c.spec})
+		s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+		s.Step(&record.OpenJob{ID: "j", Body: c.spec})
 		op := OperationOf(&api.Call{Op: &api.Call_LimitJob{LimitJob: &api.LimitJob{Id: "j", Speculate: &c.on}}})
 		if _, err := op.Command(s, 0); !errors.Is(err, c.want) {
 			t.Errorf("spec %q, on %v: %v, want %v", c.spec, c.on, err, c.want)

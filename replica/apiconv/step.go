@@ -12,6 +12,8 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/work/warning"
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // Limits of the answers about steps.
@@ -28,14 +30,14 @@ func stepOperation(c *api.Call) *Operation {
 	case *api.Call_OpenStep:
 		q := op.OpenStep
 		reply := showStep(&api.GetStep{Id: q.GetId(), Details: q.GetDetails()}, c.By)
-		return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (record.Command, error) {
 			return openStep(s, q, c.By)
 		}}
 	case *api.Call_ChangeStep:
 		id, change := op.ChangeStep.GetId(), op.ChangeStep.GetChange()
 		needsDetails := change != api.ChangeStep_SEAL && change != api.ChangeStep_INTERRUPT && change != api.ChangeStep_RECEIVE
 		reply := showStep(&api.GetStep{Id: id, Details: needsDetails}, c.By)
-		command := func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		command := func(s *scheduler.State, _ int64) (record.Command, error) {
 			switch change {
 			case api.ChangeStep_RESUME:
 				return retryLoop(s, id, c.By)
@@ -44,7 +46,7 @@ func stepOperation(c *api.Call) *Operation {
 			case api.ChangeStep_RECEIVE:
 				return receiveFiles(op.ChangeStep), nil
 			}
-			return &scheduler.ChangeStep{ID: id, Change: stepChanges[change]}, nil
+			return &record.ChangeStep{ID: id, Change: stepChanges[change]}, nil
 		}
 		return &Operation{Reply: reply, Command: command, Removes: change == api.ChangeStep_REMOVE}
 	case *api.Call_GetStep:
@@ -58,29 +60,29 @@ func stepOperation(c *api.Call) *Operation {
 	return deploymentOperation(c)
 }
 
-var stepChanges = map[api.ChangeStep_Change]scheduler.StepChange{
-	api.ChangeStep_SEAL:   scheduler.SealStep,
-	api.ChangeStep_UNDO:   scheduler.UndoStep,
-	api.ChangeStep_REMOVE: scheduler.RemoveStep,
+var stepChanges = map[api.ChangeStep_Change]record.StepChange{
+	api.ChangeStep_SEAL:   record.SealStep,
+	api.ChangeStep_UNDO:   record.UndoStep,
+	api.ChangeStep_REMOVE: record.RemoveStep,
 
-	api.ChangeStep_INTERRUPT: scheduler.InterruptStep,
-	api.ChangeStep_SKIP:      scheduler.SkipMessage,
+	api.ChangeStep_INTERRUPT: record.InterruptStep,
+	api.ChangeStep_SKIP:      record.SkipMessage,
 }
 
 // stopLoop returns the command for a stop, which may also cut the present round.
-func stopLoop(s *scheduler.State, q *api.ChangeStep) *scheduler.ChangeStep {
-	c := &scheduler.ChangeStep{ID: q.GetId(), Change: scheduler.StopStep}
-	if q.GetCutRound() == 0 || s.Level < scheduler.CutRounds {
+func stopLoop(s *scheduler.State, q *api.ChangeStep) *record.ChangeStep {
+	c := &record.ChangeStep{ID: q.GetId(), Change: record.StopStep}
+	if q.GetCutRound() == 0 || s.Level < since.CutRounds {
 		return c
 	}
 	if x := s.StepInfo(c.ID, nil); x != nil && x.Stopping && x.RunningRound >= q.GetCutRound() {
-		c.Change = scheduler.CutRound
+		c.Change = record.CutRound
 	}
 	return c
 }
 
-func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.OpenStep, err error) {
-	c = &scheduler.OpenStep{ID: q.GetId(), Group: q.GetNamespaces(), Watched: q.GetMessages(), Resume: q.GetResume(), Rounds: q.GetRounds()}
+func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *record.OpenStep, err error) {
+	c = &record.OpenStep{ID: q.GetId(), Group: q.GetNamespaces(), Watched: q.GetMessages(), Resume: q.GetResume(), Rounds: q.GetRounds()}
 	c.StoreEvery = q.GetStoreEvery()
 	task := q.GetTask()
 	if task == nil {
@@ -128,7 +130,7 @@ func showStep(q *api.GetStep, by string) View {
 	}
 }
 
-func step(x *scheduler.StepInfo) *api.Step {
+func step(x *record.StepInfo) *api.Step {
 	v := &api.Step{Id: x.ID, Undone: x.Undone, Began: x.Began, Active: x.Active, Cells: uint64(x.Cells), Messages: uint64(x.Messages)}
 	v.RemovedMessages, v.KeptMessages = x.Removed, x.Kept
 	if x.Rounds == 0 {
@@ -136,7 +138,7 @@ func step(x *scheduler.StepInfo) *api.Step {
 	}
 	v.State, v.Rounds, v.Done, v.Agreed = x.State.String(), x.Rounds, x.Done, x.Agreed
 	v.Steerable = x.Steerable
-	v.Stopping = x.Stopping && x.State == scheduler.Running
+	v.Stopping = x.Stopping && x.State == record.Running
 	v.Cutting, v.RoundTime = x.Cutting, x.RoundTime
 	v.StoreEvery, v.StoredAt, v.RunningRound, v.Storing = x.StoreEvery, x.StoredAt, x.RunningRound, x.Storing
 	v.Losses, v.LossesInRow, v.LastLoss = x.Losses, x.LossesInRow, x.LastLoss
@@ -165,7 +167,7 @@ func step(x *scheduler.StepInfo) *api.Step {
 	return v
 }
 
-func stepWithDetails(x *scheduler.StepDetails, token *scheduler.Token) *api.Step {
+func stepWithDetails(x *record.StepDetails, token *record.Token) *api.Step {
 	v := step(&x.StepInfo)
 	v.Namespaces, v.Tasks = x.Group, x.CellIDs
 	v.Succeeded, v.Overtaken = positions(x.Succeeded), positions(x.Overtaken)

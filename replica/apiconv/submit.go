@@ -13,6 +13,7 @@ import (
 	"farm/internal/work/names"
 	"farm/internal/work/taskopts"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // errNoWork means that a submission contains neither a cell nor a handler.
@@ -20,7 +21,7 @@ var errNoWork = errors.New("the task has no work: give it source code or a handl
 
 // Submit returns the command that submits a task for a client, another task or a schedule. An error
 // describes a mistake in the request. Package validate checks the options.
-func Submit(s *api.Submit) (*scheduler.Submit, error) {
+func Submit(s *api.Submit) (*record.Submit, error) {
 	if s.GetWork() == nil {
 		return nil, errNoWork
 	}
@@ -41,7 +42,7 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	if callsMethod(s) {
 		body = kinds.WithCallFirst(body, s.Work.Call)
 	}
-	c := &scheduler.Submit{ID: s.Id, Namespace: s.Namespace, Job: s.Job, Kind: scheduler.Run, Body: body, Options: optionsOf(s)}
+	c := &record.Submit{ID: s.Id, Namespace: s.Namespace, Job: s.Job, Kind: record.Run, Body: body, Options: optionsOf(s)}
 	toCommand.Copy(c, s)
 	if attachedParts(s.Attached) != 0 { // then the options state its kind, or the level of a large message
 		if c.Options.Attached, err = attachmentsOf(s.Attached); err != nil {
@@ -56,17 +57,17 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 
 // AddMapSpan adds the positions of the task's inputs to the command, if the task belongs to a map,
 // or if its job folds results in the order of the inputs.
-func AddMapSpan(s *scheduler.State, c *scheduler.Submit, work *api.Work) {
+func AddMapSpan(s *scheduler.State, c *record.Submit, work *api.Work) {
 	j, n := s.Job(c.Job), len(mapInputs(work))
 	hasPositions := j != nil && (j.Ordered || strings.HasPrefix(c.ID, c.Job))
 	if !hasPositions || n == 0 {
 		return
 	}
 	if c.Options == nil {
-		c.Options = &scheduler.TaskOptions{}
+		c.Options = &record.TaskOptions{}
 	}
-	c.Options.Span = scheduler.Span{First: work.First, Count: uint64(n)}
-	if j.Stage != nil && j.Stage.Earlier[0].Use != scheduler.AfterAll { // an earlier worker would run the task with its bare inputs
+	c.Options.Span = record.Span{First: work.First, Count: uint64(n)}
+	if j.Stage != nil && j.Stage.Earlier[0].Use != record.AfterAll { // an earlier worker would run the task with its bare inputs
 		c.Options.Needs = kinds.WithLevel(c.Options.Needs, kinds.ProductsLevel)
 	}
 }
@@ -74,16 +75,16 @@ func AddMapSpan(s *scheduler.State, c *scheduler.Submit, work *api.Work) {
 // The scheduler has some options in its commands and records, and the others in TaskOptions. It has
 // Unique and AfterWhen in other forms than the API.
 var (
-	toCommand   = taskopts.NewCopier[scheduler.Submit, api.Submit]()
-	toOptions   = taskopts.NewCopier[scheduler.TaskOptions, api.Submit]("Unique", "AfterWhen")
-	fromCommand = taskopts.NewCopier[api.Submit, scheduler.Submit]()
-	fromRecord  = taskopts.NewCopier[api.Submit, scheduler.TaskRecord]()
-	fromOptions = taskopts.NewCopier[api.Submit, scheduler.TaskOptions]("Unique", "AfterWhen", "After", "At", "Deadline")
+	toCommand   = taskopts.NewCopier[record.Submit, api.Submit]()
+	toOptions   = taskopts.NewCopier[record.TaskOptions, api.Submit]("Unique", "AfterWhen")
+	fromCommand = taskopts.NewCopier[api.Submit, record.Submit]()
+	fromRecord  = taskopts.NewCopier[api.Submit, record.Task]()
+	fromOptions = taskopts.NewCopier[api.Submit, record.TaskOptions]("Unique", "AfterWhen", "After", "At", "Deadline")
 )
 
 // requestOf returns a submission with the options in o, which can be nil. It omits dates and
 // dependencies: a schedule has none, and Task shows them in fields of their own.
-func requestOf(o *scheduler.TaskOptions) *api.Submit {
+func requestOf(o *record.TaskOptions) *api.Submit {
 	s := &api.Submit{}
 	if o != nil {
 		fromOptions.Copy(s, o)
@@ -94,19 +95,19 @@ func requestOf(o *scheduler.TaskOptions) *api.Submit {
 }
 
 // optionsOf returns the options of a submission, or nil if it uses none.
-func optionsOf(s *api.Submit) *scheduler.TaskOptions {
-	o := &scheduler.TaskOptions{Needs: s.Needs, Requires: requirementsOf(s)}
+func optionsOf(s *api.Submit) *record.TaskOptions {
+	o := &record.TaskOptions{Needs: s.Needs, Requires: requirementsOf(s)}
 	toOptions.Copy(o, s)
 	o.AfterWhen = conditionOf(s)
 	addKind(o, s)
 	o.Sharing = sharingOf(s.Work.Source)
-	if s.Queue == scheduler.DefaultQueue {
+	if s.Queue == record.DefaultQueue {
 		o.Queue = ""
 	}
 	if u := s.Unique; u != nil {
-		o.Unique = &scheduler.UniqueKey{Key: u.Key, While: uniqueScopes[u.While], Period: u.Period}
+		o.Unique = &record.UniqueKey{Key: u.Key, While: uniqueScopes[u.While], Period: u.Period}
 		if u.Period > 0 && u.While == "" {
-			o.Unique.While = scheduler.WhilePeriod
+			o.Unique.While = record.WhilePeriod
 		}
 	}
 	if o.None() {
@@ -116,10 +117,10 @@ func optionsOf(s *api.Submit) *scheduler.TaskOptions {
 }
 
 // uniqueScopes contains the values of Unique.While in the API.
-var uniqueScopes = map[string]scheduler.While{"queued": scheduler.WhileQueued, "running": scheduler.WhileRunning}
+var uniqueScopes = map[string]record.While{"queued": record.WhileQueued, "running": record.WhileRunning}
 
 // uniqueKey returns the unique key of a task as in its request.
-func uniqueKey(u *scheduler.UniqueKey) *api.Unique {
+func uniqueKey(u *record.UniqueKey) *api.Unique {
 	if u == nil {
 		return nil
 	}
@@ -133,12 +134,12 @@ func uniqueKey(u *scheduler.UniqueKey) *api.Unique {
 }
 
 // conditionNames contains the values of Submit.AfterWhen in the API.
-var conditionNames = []string{scheduler.AllSucceeded: "all", scheduler.AnySucceeded: "any", scheduler.AllFinished: "finished"}
+var conditionNames = []string{record.AllSucceeded: "all", record.AnySucceeded: "any", record.AllFinished: "finished"}
 
 // conditionOf returns the condition on the dependencies of a submission, or 0 if it has none.
-func conditionOf(s *api.Submit) scheduler.When {
+func conditionOf(s *api.Submit) record.When {
 	if len(s.After) > 0 && s.AfterWhen == "" {
-		return scheduler.AllSucceeded
+		return record.AllSucceeded
 	}
-	return scheduler.When(slices.Index(conditionNames, s.AfterWhen))
+	return record.When(slices.Index(conditionNames, s.AfterWhen))
 }

@@ -16,15 +16,16 @@ import (
 	"farm/internal/work/warning"
 	"farm/internal/work/warning/caution"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Task describes a task for clients.
-func Task(t *scheduler.TaskRecord) *api.Task {
+func Task(t *record.Task) *api.Task {
 	v := &api.Task{Id: t.ID, Namespace: t.Namespace, Job: t.Job, State: t.State.String(), Attempt: t.Attempt, Worker: t.Worker,
 		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
 	showOptions(v, t)
 	v.Heard, v.FinalAnswer = t.Heard()
-	v.Source, v.SentUnordered, v.SentNothing = t.Source().String(), t.SentUnordered(), t.SentNothing()
+	v.Source, v.SentUnordered, v.SentNothing = t.Source().String(), t.SentUnordered(), t.SentNothing
 	if t.State.Final() && t.Attempt == 0 {
 		v.UnusedStart = t.NotBefore
 	}
@@ -36,7 +37,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	}
 	// The scheduler may have refused a successful result. Then the task failed, and clients
 	// must not see that result.
-	if t.State != scheduler.Failed || len(o.Failed) > 0 {
+	if t.State != record.Failed || len(o.Failed) > 0 {
 		v.Value, v.Type, v.Results, v.Failed = o.Value, o.Type, o.Results, o.Failed
 		v.ValueMissing, v.ValueShown, v.Missing = o.ValueMissing, o.ValueShown, o.Missing
 		if t.Namespace != "" && t.Job == "" && len(o.Encoded) == 1 {
@@ -67,8 +68,8 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 
 // Cautions describes the facts that speak against the retry of a task at a log time. It returns nil
 // unless the task has failed or is cancelled. The task can be nil.
-func Cautions(s *scheduler.State, t *scheduler.TaskRecord, now int64) *api.Cautions {
-	if t == nil || !t.State.Final() || t.State == scheduler.Succeeded {
+func Cautions(s *scheduler.State, t *record.Task, now int64) *api.Cautions {
+	if t == nil || !t.State.Final() || t.State == record.Succeeded {
 		return nil
 	}
 	codes, refusal := s.Cautions(t, now)
@@ -91,9 +92,9 @@ func Cautions(s *scheduler.State, t *scheduler.TaskRecord, now int64) *api.Cauti
 // forbidsRetry reports whether a handler has failed through tasks.DoNotRetry. Workers
 // report that as a permanent failure. A handler has only one other permanent failure: a result
 // that exceeds its limit.
-func forbidsRetry(t *scheduler.TaskRecord) bool {
+func forbidsRetry(t *record.Task) bool {
 	var o api.Outcome
-	if t.State != scheduler.Failed || kinds.HandlerIn(t.Needs()) == "" || bulk.Unmarshal(t.Outcome, &o) != nil {
+	if t.State != record.Failed || kinds.HandlerIn(t.Needs()) == "" || bulk.Unmarshal(t.Outcome, &o) != nil {
 		return false
 	}
 	return o.Permanent && o.Error.GetKind() != "limit"
@@ -109,7 +110,7 @@ func Outcome(c *api.Complete) ([]byte, error) {
 	}
 	b, err := proto.Marshal(c.Outcome)
 	hasFurther := isPermanent || took != 0
-	if err != nil || !hasFurther || len(b)+fieldBytes > scheduler.MaxOutcome {
+	if err != nil || !hasFurther || len(b)+fieldBytes > record.MaxOutcome {
 		return b, err
 	}
 	return proto.MarshalOptions{}.MarshalAppend(b, &api.Outcome{Took: took, Permanent: isPermanent})
@@ -117,7 +118,7 @@ func Outcome(c *api.Complete) ([]byte, error) {
 
 // causes returns the causes of all failed attempts. The scheduler may have cut a cause in the
 // middle of a character.
-func causes(t *scheduler.TaskRecord) []string {
+func causes(t *record.Task) []string {
 	out := slices.Clone(t.ReadCauses())
 	for i, c := range out {
 		out[i] = strings.ToValidUTF8(c, "")
@@ -126,27 +127,27 @@ func causes(t *scheduler.TaskRecord) []string {
 }
 
 // impliedError returns the error of a task that ended without an error from its worker.
-func impliedError(t *scheduler.TaskRecord) *api.TaskError {
+func impliedError(t *record.Task) *api.TaskError {
 	last := warning.LastCause(t.Causes)
 	switch {
-	case t.State == scheduler.Cancelled:
+	case t.State == record.Cancelled:
 		return &api.TaskError{Kind: "cancelled", Message: "cancelled"}
-	case t.State != scheduler.Failed:
+	case t.State != record.Failed:
 		return nil
 	case t.LostTooOften():
 		return &api.TaskError{Kind: "lost", Message: fmt.Sprintf("%s; the task has reached its limit of lost workers, which is %d: --fail-after-losses (FailAfterLosses) sets it", last, t.Losses)}
 	}
 	code, detail := t.Refusal()
 	switch code {
-	case scheduler.Conflict:
+	case record.Conflict:
 		return &api.TaskError{Kind: "conflict", Message: warning.WithSafeAdvice(detail)}
-	case scheduler.Denied:
+	case record.Denied:
 		return &api.TaskError{Kind: "denied", Message: detail}
-	case scheduler.Limit:
+	case record.Limit:
 		return &api.TaskError{Kind: "limit", Message: warning.WithSafeAdvice(detail)}
-	case scheduler.NotFound:
+	case record.NotFound:
 		return &api.TaskError{Kind: "not-found", Message: detail}
-	case scheduler.Invalid:
+	case record.Invalid:
 		return &api.TaskError{Kind: "invalid", Message: detail}
 	}
 	if v := schedulerError(t); v != nil {
@@ -157,7 +158,7 @@ func impliedError(t *scheduler.TaskRecord) *api.TaskError {
 
 // schedulerError returns the error of a task that the scheduler itself ended, for example at
 // its deadline. It returns nil for other tasks.
-func schedulerError(t *scheduler.TaskRecord) *api.TaskError {
+func schedulerError(t *record.Task) *api.TaskError {
 	kind, detail := t.Verdict()
 	switch {
 	case kind == "":
@@ -169,7 +170,7 @@ func schedulerError(t *scheduler.TaskRecord) *api.TaskError {
 }
 
 // earlier returns the output, errors and usage of a task's attempts before the last.
-func earlier(t *scheduler.TaskRecord) (out []*api.AttemptLog) {
+func earlier(t *record.Task) (out []*api.AttemptLog) {
 	for _, e := range t.ReadEarlier() {
 		var o api.Outcome
 		if proto.Unmarshal(e.Outcome, &o) == nil {
@@ -189,33 +190,33 @@ func withEnd(beginning, end []byte, total uint64) []byte {
 }
 
 // Discarded returns the number of files that the results of a report have lost.
-func Discarded(c *api.Complete) scheduler.DiscardedFiles {
+func Discarded(c *api.Complete) record.DiscardedFiles {
 	switch o := c.Outcome; {
 	case o.GetDiscarded() == "":
-		return scheduler.DiscardedFiles{}
+		return record.DiscardedFiles{}
 	case c.Ending != api.Ending_SUCCESS: // nobody knows which files belong to the inputs with a result
-		return scheduler.DiscardedFiles{More: true}
+		return record.DiscardedFiles{More: true}
 	default:
-		return scheduler.DiscardedFiles{Count: max(o.DiscardedFiles, 1), More: o.DiscardedFiles == 0}
+		return record.DiscardedFiles{Count: max(o.DiscardedFiles, 1), More: o.DiscardedFiles == 0}
 	}
 }
 
 // queueOf returns the queue of a task, or "" if the task needs no worker.
-func queueOf(t *scheduler.TaskRecord) string {
+func queueOf(t *record.Task) string {
 	switch {
-	case t.Kind != scheduler.Run:
+	case t.Kind != record.Run:
 		return ""
 	case t.Options == nil || t.Options.Queue == "":
-		return scheduler.DefaultQueue
+		return record.DefaultQueue
 	}
 	return t.Options.Queue
 }
 
 // showOptions copies a task's options into its description.
-func showOptions(v *api.Task, t *scheduler.TaskRecord) {
+func showOptions(v *api.Task, t *record.Task) {
 	v.Queue = queueOf(t)
 	o := t.Options
-	if t.State == scheduler.Queued {
+	if t.State == record.Queued {
 		v.NotBefore = t.NotBefore
 	}
 	if o == nil {
@@ -243,7 +244,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 }
 
 // Job describes a job for clients.
-func Job(j *scheduler.Job) *api.Job {
+func Job(j *record.Job) *api.Job {
 	v := &api.Job{Id: j.ID, Total: j.Total, Succeeded: j.Succeeded, Failed: j.Failed, Folds: j.Folds, Folded: j.Folded,
 		Cancelled: j.CancelledTasks, FoldCancelled: j.CancelledFolds, Concurrency: j.Concurrency,
 		DiscardedFiles: j.Discarded.Count, MoreDiscarded: j.Discarded.More,
@@ -265,7 +266,7 @@ func Job(j *scheduler.Job) *api.Job {
 }
 
 // JobWithWork is like Job, but adds what its tasks run unless they are cells.
-func JobWithWork(j *scheduler.Job) *api.Job {
+func JobWithWork(j *record.Job) *api.Job {
 	v, spec := jobWithSpec(j)
 	v.Signature = spec.Signature
 	if kinds.Of(v.Spec.GetKind(), v.Spec.GetHandler()).Name == kinds.Cell {
@@ -275,14 +276,14 @@ func JobWithWork(j *scheduler.Job) *api.Job {
 }
 
 // InspectedJob is like Job, but adds what its tasks run, and the bytes that the job itself stores. The index of tasks adds the rest.
-func InspectedJob(j *scheduler.Job) *api.Job {
+func InspectedJob(j *record.Job) *api.Job {
 	v, _ := jobWithSpec(j)
 	v.StoredBytes = j.StoredBytes()
 	return v
 }
 
 // jobWithSpec describes a job with the parts of its spec that clients get. It also returns the whole spec.
-func jobWithSpec(j *scheduler.Job) (*api.Job, *api.JobSpec) {
+func jobWithSpec(j *record.Job) (*api.Job, *api.JobSpec) {
 	v, spec := Job(j), &api.JobSpec{}
 	if proto.Unmarshal(j.Body, spec) == nil {
 		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
@@ -294,7 +295,7 @@ func jobWithSpec(j *scheduler.Job) (*api.Job, *api.JobSpec) {
 
 // Worker describes a worker for clients. up reports whether the worker is connected, and
 // isolation describes how its child processes are confined. Only the leader knows both.
-func Worker(w *scheduler.Worker, up bool, isolation string) *api.WorkerInfo {
+func Worker(w *record.Worker, up bool, isolation string) *api.WorkerInfo {
 	state := "away"
 	switch {
 	case w.Drain:

@@ -4,11 +4,12 @@ import (
 	"fmt"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // RestoredTimer describes a timer of a backup for an import.
-func RestoredTimer(x scheduler.RestoredTimer) *api.RestoredTimer {
+func RestoredTimer(x record.RestoredTimer) *api.RestoredTimer {
 	v, o := requestFor(x.Task), x.Task.Options
 	v.Id, v.At, v.Deadline = x.Task.ID, o.At, o.Deadline
 	if len(o.After) > 0 {
@@ -18,9 +19,9 @@ func RestoredTimer(x scheduler.RestoredTimer) *api.RestoredTimer {
 }
 
 // RestoredTimers converts the timers of an import. An error describes a mistake in the request.
-func RestoredTimers(timers []*api.RestoredTimer, level uint64) (list []scheduler.RestoredTimer, err error) {
-	if len(timers) > 0 && level < scheduler.RestoredTimers {
-		return nil, fmt.Errorf("an import with timers needs feature level %d", scheduler.RestoredTimers)
+func RestoredTimers(timers []*api.RestoredTimer, level uint64) (list []record.RestoredTimer, err error) {
+	if len(timers) > 0 && level < since.RestoredTimers {
+		return nil, fmt.Errorf("an import with timers needs feature level %d", since.RestoredTimers)
 	}
 	for _, x := range timers {
 		if x.GetTask().GetJob() != "" {
@@ -30,7 +31,7 @@ func RestoredTimers(timers []*api.RestoredTimer, level uint64) (list []scheduler
 		if err != nil {
 			return nil, fmt.Errorf("timer %.200q: %w", x.GetTask().GetId(), err)
 		}
-		list = append(list, scheduler.RestoredTimer{Task: task, Name: x.Name, Subtask: x.Subtask, Own: x.Own, By: x.By})
+		list = append(list, record.RestoredTimer{Task: task, Name: x.Name, Subtask: x.Subtask, Own: x.Own, By: x.By})
 	}
 	return list, nil
 }

@@ -11,10 +11,11 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/nsimport"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // sharingOf returns the namespaces that a cell imports, or nil. Only assignments count as writes.
-func sharingOf(source string) *scheduler.Sharing {
+func sharingOf(source string) *record.Sharing {
 	specs := nsimport.ListWithWrites(source)
 	if len(specs) == 0 {
 		return nil
@@ -23,16 +24,16 @@ func sharingOf(source string) *scheduler.Sharing {
 	for _, im := range specs {
 		written[im.Namespace] = written[im.Namespace] || im.Written
 	}
-	x := &scheduler.Sharing{}
+	x := &record.Sharing{}
 	for _, name := range slices.Sorted(maps.Keys(written)) {
-		x.Imports = append(x.Imports, scheduler.Import{Name: name, Written: written[name]})
+		x.Imports = append(x.Imports, record.Import{Name: name, Written: written[name]})
 	}
 	return x
 }
 
 // ImportsOf returns the namespaces that a submission imports.
 func ImportsOf(s *api.Submit) []string {
-	return (&scheduler.TaskOptions{Sharing: sharingOf(s.GetWork().GetSource())}).ImportNames()
+	return (&record.TaskOptions{Sharing: sharingOf(s.GetWork().GetSource())}).ImportNames()
 }
 
 // Stamp returns the stamp of the current content of a namespace.
@@ -42,46 +43,46 @@ func Stamp(s *scheduler.State, name string) *api.Stamp {
 }
 
 // Stamps converts stamps for the scheduler.
-func Stamps(list []*api.Stamp) []scheduler.Stamp {
-	out := make([]scheduler.Stamp, len(list))
+func Stamps(list []*api.Stamp) []record.Stamp {
+	out := make([]record.Stamp, len(list))
 	for i, x := range list {
-		out[i] = scheduler.Stamp{Namespace: x.GetNamespace(), Version: x.GetVersion(), Changed: int64(x.GetChanged())}
+		out[i] = record.Stamp{Namespace: x.GetNamespace(), Version: x.GetVersion(), Changed: int64(x.GetChanged())}
 	}
 	return out
 }
 
 // Access converts the reads and writes of a transaction. A node must have turned its sets into writes.
-func Access(a *api.Access) (*scheduler.Access, error) {
+func Access(a *api.Access) (*record.Access, error) {
 	if len(a.Sets) > 0 {
 		return nil, errors.New("this farm has no namespaces")
 	}
-	out := &scheduler.Access{Reads: Stamps(a.Reads)}
+	out := &record.Access{Reads: Stamps(a.Reads)}
 	for _, w := range a.Writes {
 		d, err := Delta(w.GetPut(), w.GetDelete())
 		if err != nil {
 			return nil, err
 		}
-		out.Writes = append(out.Writes, scheduler.Write{Namespace: w.GetNamespace(), Delta: d, Drop: w.GetDrop()})
+		out.Writes = append(out.Writes, record.Write{Namespace: w.GetNamespace(), Delta: d, Drop: w.GetDrop()})
 	}
 	return out, nil
 }
 
 // Delta converts the changed and the removed items of a namespace.
-func Delta(put []*api.Item, removed []string) (scheduler.Delta, error) {
-	d := scheduler.Delta{Delete: removed}
+func Delta(put []*api.Item, removed []string) (record.Delta, error) {
+	d := record.Delta{Delete: removed}
 	for _, it := range put {
 		m, err := transfer.DecodeManifest(it.Parts)
 		if err != nil {
 			return d, err
 		}
-		d.Put = append(d.Put, scheduler.Item{Key: it.Key, Value: it.Value, Manifest: m})
+		d.Put = append(d.Put, record.Item{Key: it.Key, Value: it.Value, Manifest: m})
 	}
 	return d, nil
 }
 
 // Condition converts the condition of a report, which can be nil.
-func Condition(c *api.Condition) scheduler.Condition {
-	return scheduler.Condition{Guard: c.GetGuard(), GuardIn: c.GetGuardIn(), Channel: c.GetChannel(), Closes: c.GetCloses(), Room: c.GetRoom(), Sent: c.GetSent()}
+func Condition(c *api.Condition) record.Condition {
+	return record.Condition{Guard: c.GetGuard(), GuardIn: c.GetGuardIn(), Channel: c.GetChannel(), Closes: c.GetCloses(), Room: c.GetRoom(), Sent: c.GetSent()}
 }
 
 // readAtField is the number of api.Work.ReadAt.
@@ -89,8 +90,8 @@ const readAtField = 262
 
 // ReadAt returns the pinned log index at which a task reads its imports, or 0. The task can be nil.
 // The leader asks twice for each transaction while it locks the state, so ReadAt skips the other fields.
-func ReadAt(t *scheduler.TaskRecord) (index uint64) {
-	if t == nil || t.Kind != scheduler.Run || !t.IsTransaction() {
+func ReadAt(t *record.Task) (index uint64) {
+	if t == nil || t.Kind != record.Run || !t.IsTransaction() {
 		return 0
 	}
 	for b := t.ReadBody(); len(b) > 0; {

@@ -5,19 +5,19 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/resources"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // ReportedUsage converts the usage in a report, which can be nil. It rounds up, so that a small figure
 // does not count as unknown, and ignores negative figures.
-func ReportedUsage(u *api.Usage) scheduler.AttemptUsage {
+func ReportedUsage(u *api.Usage) record.AttemptUsage {
 	inUnits := func(n int64, unit uint64) uint64 { return (uint64(max(n, 0)) + unit - 1) / unit }
-	return scheduler.AttemptUsage{CPUMicros: inUnits(u.GetCpu(), uint64(time.Microsecond)), PeakKiB: inUnits(u.GetPeakMemory(), resources.KiB)}
+	return record.AttemptUsage{CPUMicros: inUnits(u.GetCpu(), uint64(time.Microsecond)), PeakKiB: inUnits(u.GetPeakMemory(), resources.KiB)}
 }
 
 // Usage describes a recorded usage for clients. It returns nil if nothing is known.
-func Usage(u scheduler.AttemptUsage) *api.Usage {
-	if u == (scheduler.AttemptUsage{}) {
+func Usage(u record.AttemptUsage) *api.Usage {
+	if u == (record.AttemptUsage{}) {
 		return nil
 	}
 	v := &api.Usage{}
@@ -26,6 +26,6 @@ func Usage(u scheduler.AttemptUsage) *api.Usage {
 }
 
 // usageFigures returns a recorded usage in nanoseconds and bytes.
-func usageFigures(u scheduler.AttemptUsage) (cpu, peak int64) {
+func usageFigures(u record.AttemptUsage) (cpu, peak int64) {
 	return int64(u.CPUMicros) * int64(time.Microsecond), int64(u.PeakKiB) * resources.KiB
 }

@@ -4,10 +4,11 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/warning"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // showVerdict adds the state of a job to its description, and what is wrong with its fold. Every interface shows this state.
-func showVerdict(v *api.Job, j *scheduler.Job) {
+func showVerdict(v *api.Job, j *record.Job) {
 	v.FoldNamespace, v.FoldGuarded = j.Fold, j.Guard != nil
 	if j.Disturbed() {
 		v.Disturbed = warning.DisturbedFold(j.ID, j.Guard.Job, j.Fold)
@@ -17,7 +18,7 @@ func showVerdict(v *api.Job, j *scheduler.Job) {
 }
 
 // jobState returns the state of a job as the API names it.
-func jobState(j *scheduler.Job) string {
+func jobState(j *record.Job) string {
 	switch {
 	case j.Finished == 0 && j.Sealed:
 		return "running"
@@ -32,11 +33,11 @@ func jobState(j *scheduler.Job) string {
 }
 
 // ForeseeDisturbance tells in the description of an interrupted job that its fold cannot be continued.
-func ForeseeDisturbance(s *scheduler.State, j *scheduler.Job, v *api.Job) {
+func ForeseeDisturbance(s *scheduler.State, j *record.Job, v *api.Job) {
 	if j.Sealed && !j.Cancelled {
 		return
 	}
-	if d := s.NextDisturbance(j); d != (scheduler.Disturbance{}) {
+	if d := s.NextDisturbance(j); d != (record.Disturbance{}) {
 		v.Disturbed = warning.DisturbedFold(j.ID, d.Job, j.Fold)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/seeds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // runToItsEnd submits and runs the inputs of the job in a random order of events, until the job has ended.
@@ -39,7 +39,7 @@ func TestContinuedFoldFollowsALoop(t *testing.T) {
 			continue
 		}
 		limit := w.rnd.IntN(4)
-		w.do(&scheduler.LimitFailures{ID: "j", StopAfter: uint32(limit)})
+		w.do(&record.LimitFailures{ID: "j", StopAfter: uint32(limit)})
 		var want []uint64
 		for round := 0; len(want) < int(w.inputs); round++ {
 			w.bad, w.fatal = map[uint64]bool{}, map[uint64]bool{}
@@ -157,9 +157,9 @@ func TestRetryRaisesLimits(t *testing.T) {
 		AddMapSpan(w.State, c, work)
 		w.do(c)
 	}
-	w.do(&scheduler.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Failure})
-	w.do(&scheduler.WorkerLost{Worker: "w", Incarnation: 1})
-	w.do(&scheduler.CancelJob{ID: "j"})
+	w.do(&record.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Failure})
+	w.do(&record.WorkerLost{Worker: "w", Incarnation: 1})
+	w.do(&record.CancelJob{ID: "j"})
 	w.pending = &Retry{Request: &api.RetryJob{Id: "j", Round: 1, Resume: true, LeastTimeout: int64(time.Minute)}}
 	for w.pending != nil {
 		w.retry(true)
@@ -197,11 +197,11 @@ type sharedWorld struct {
 // commit lets a running task of the namespace give a variable its present marks. Like a worker, it reports only a change.
 func (w *sharedWorld) commit(id, variable string, changed bool) {
 	x, n := w.Task(id), w.Namespace("shared")
-	c := &scheduler.Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: scheduler.Success, Epoch: n.Epoch, BaseVersion: n.Version, InputsDone: 1}
+	c := &record.Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: record.Success, Epoch: n.Epoch, BaseVersion: n.Version, InputsDone: 1}
 	if changed {
-		c.Delta.Put = []scheduler.Item{{Key: "v/" + variable, Value: fmt.Append(nil, w.marks[variable])}}
+		c.Delta.Put = []record.Item{{Key: "v/" + variable, Value: fmt.Append(nil, w.marks[variable])}}
 	}
-	if r := w.do(c); r.Code != scheduler.OK {
+	if r := w.do(c); r.Code != record.OK {
 		w.Fatal(r)
 	}
 }
@@ -209,7 +209,7 @@ func (w *sharedWorld) commit(id, variable string, changed bool) {
 func (w *sharedWorld) step(s *sum) {
 	if !s.begun {
 		if s.fresh {
-			w.do(&scheduler.Submit{ID: s.id + ".begin", Namespace: "shared", Kind: scheduler.Run})
+			w.do(&record.Submit{ID: s.id + ".begin", Namespace: "shared", Kind: record.Run})
 			changed := len(w.marks[s.variable]) > 0
 			w.marks[s.variable] = nil
 			w.commit(s.id+".begin", s.variable, changed)
@@ -221,8 +221,8 @@ func (w *sharedWorld) step(s *sum) {
 		return
 	}
 	id := mapTaskID(s.id, s.inputs)
-	w.do(&scheduler.Submit{ID: id, Job: s.id, Kind: scheduler.Run, Inputs: 1})
-	w.do(&scheduler.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, InputsDone: 1})
+	w.do(&record.Submit{ID: id, Job: s.id, Kind: record.Run, Inputs: 1})
+	w.do(&record.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, InputsDone: 1})
 	w.next++
 	s.own, s.inputs, s.left = append(s.own, w.next), s.inputs+1, s.left-1
 	w.marks[s.variable] = append(w.marks[s.variable], w.next)
@@ -230,7 +230,7 @@ func (w *sharedWorld) step(s *sum) {
 	has := w.marks[s.variable]
 	s.sound = slices.Contains(has, s.own[0]) && (!s.fresh || len(has) == len(s.own))
 	if s.left == 0 {
-		w.do(&scheduler.SealJob{ID: s.id, Inputs: s.inputs})
+		w.do(&record.SealJob{ID: s.id, Inputs: s.inputs})
 	}
 }
 
@@ -270,7 +270,7 @@ func TestFoldWhoseNamespaceIsRemoved(t *testing.T) {
 	s := &sum{id: "sum", variable: "a", fresh: true, left: 2}
 	w.step(s)
 	w.step(s)
-	w.do(&scheduler.Submit{ID: "drop", Namespace: "shared", Kind: scheduler.Drop})
+	w.do(&record.Submit{ID: "drop", Namespace: "shared", Kind: record.Drop})
 	w.records.Scan("fv/", "", func(key string, _ []byte) bool {
 		t.Errorf("the record %q is left", key)
 		return true

@@ -11,10 +11,11 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/work/mapjob"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // kindNames has the values of api.TaskWork.Kind that differ from "change", for tasks without a worker.
-var kindNames = map[scheduler.Kind]string{scheduler.Drop: "remove", scheduler.Restore: "restore", scheduler.Fork: "fork"}
+var kindNames = map[record.Kind]string{record.Drop: "remove", record.Restore: "restore", record.Fork: "fork"}
 
 // getWork returns a view of the code and data of a task. by is the ID of the caller's token, or
 // empty. The answer does not name its owner, so the view checks the token itself.
@@ -27,13 +28,13 @@ func getWork(id, by string) View {
 		job := s.Job(t.Job)
 		if by != "" {
 			token, r := s.ValidToken(by)
-			if r.Code == scheduler.OK {
+			if r.Code == record.OK {
 				r = token.CoversTask(t)
 			}
-			if r.Code != scheduler.OK {
+			if r.Code != record.OK {
 				return Failure(api.Code_DENIED, "%s", r.Detail)
 			}
-			if token.CoversJob(job).Code != scheduler.OK {
+			if token.CoversJob(job).Code != record.OK {
 				job = nil
 			}
 		}
@@ -52,8 +53,8 @@ func getWork(id, by string) View {
 }
 
 // workView describes the work of a task. Its job can be nil.
-func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error) {
-	if t.Kind != scheduler.Run {
+func workView(t *record.Task, job *record.Job) (*api.TaskWork, error) {
+	if t.Kind != record.Run {
 		return &api.TaskWork{Kind: cmp.Or(kindNames[t.Kind], "change")}, nil
 	}
 	w, err := Work(t)
@@ -132,7 +133,7 @@ func showInputs(v *api.Task, w *api.Work) {
 }
 
 // mapTask returns the task of a map that begins with input first, or nil.
-func mapTask(s *scheduler.State, job string, first uint64) (*scheduler.TaskRecord, *api.Work) {
+func mapTask(s *scheduler.State, job string, first uint64) (*record.Task, *api.Work) {
 	t := s.Task(mapTaskID(job, first))
 	if t == nil || t.Job != job {
 		return nil, nil

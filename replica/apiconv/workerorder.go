@@ -3,13 +3,14 @@ package apiconv
 import (
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // DrainWorker returns the operation that drains a worker or ends its drain. show describes a worker that is in the state.
 func DrainWorker(q *api.DrainWorker, show View) *Operation {
-	command := &scheduler.OrderWorker{Worker: q.GetWorker(), Order: scheduler.OrderDrain}
+	command := &record.OrderWorker{Worker: q.GetWorker(), Order: record.OrderDrain}
 	if q.GetUndo() {
-		command.Order = scheduler.OrderUse
+		command.Order = record.OrderUse
 	}
 	reply := func(s *scheduler.State) *api.Reply {
 		if s.Worker(q.GetWorker()) == nil {
@@ -22,6 +23,6 @@ func DrainWorker(q *api.DrainWorker, show View) *Operation {
 
 // stopWorker returns the operation that stops a worker.
 func stopWorker(q *api.StopWorker) *Operation {
-	command := &scheduler.OrderWorker{Worker: q.GetWorker(), Order: scheduler.OrderStop}
+	command := &record.OrderWorker{Worker: q.GetWorker(), Order: record.OrderStop}
 	return Change(command, func(*scheduler.State) *api.Reply { return &api.Reply{} })
 }

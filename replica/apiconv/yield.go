@@ -4,6 +4,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/mapjob"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A job should have tasksPerSlot unfinished tasks for each slot after a yield. A job that already
@@ -19,13 +20,13 @@ const (
 const maxYieldingAttempts = 20
 
 // MayYield returns api.Assign.MayYield for an attempt.
-func MayYield(t *scheduler.TaskRecord) bool {
+func MayYield(t *record.Task) bool {
 	isPrivateBatch := t.Job != "" && t.Namespace == "" && t.InputSpan().Count > 1
 	return isPrivateBatch && t.Attempt <= maxYieldingAttempts
 }
 
 // WillYield reports whether a slow attempt is meant to yield when its running input ends.
-func WillYield(s *scheduler.State, t *scheduler.TaskRecord) bool {
+func WillYield(s *scheduler.State, t *record.Task) bool {
 	if !MayYield(t) {
 		return false
 	}
@@ -35,7 +36,7 @@ func WillYield(s *scheduler.State, t *scheduler.TaskRecord) bool {
 
 // addYieldedParts completes the Yield of a report, and leaves only the started inputs in the batch.
 // An invalid Yield gets no parts, so that the scheduler discards the attempt.
-func addYieldedParts(s *scheduler.State, j *scheduler.Job, work *api.Work, y *scheduler.Yield) {
+func addYieldedParts(s *scheduler.State, j *record.Job, work *api.Work, y *record.Yield) {
 	inputs := len(work.Inputs)
 	if j == nil || uint64(y.Unstarted) >= uint64(inputs) {
 		return
@@ -58,7 +59,7 @@ func addYieldedParts(s *scheduler.State, j *scheduler.Job, work *api.Work, y *sc
 }
 
 // missingTasks returns the number of tasks that the unstarted inputs of a batch should become.
-func missingTasks(s *scheduler.State, j *scheduler.Job) int {
+func missingTasks(s *scheduler.State, j *record.Job) int {
 	slots := 0
 	for _, w := range s.Workers() {
 		slots += int(w.Slots)

@@ -9,7 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/seeds"
 	"farm/internal/work/mapjob"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // newSlowJob returns a job in which a third of the inputs make their batch yield.
@@ -88,7 +88,7 @@ func TestYieldGivesNeighboursToIdleSlots(t *testing.T) {
 	w.slow = map[uint64]bool{1000: true, 2000: true, 2100: true}
 	w.work()
 	for _, id := range []string{"j.1001", "j.1002", "j.1003"} {
-		if x := w.Task(id); x == nil || x.State != scheduler.Running || x.InputSpan().Count != 1 {
+		if x := w.Task(id); x == nil || x.State != record.Running || x.InputSpan().Count != 1 {
 			t.Fatalf("%s is %+v", id, x)
 		}
 	}
@@ -119,19 +119,19 @@ func TestImpossibleYieldLosesNoInput(t *testing.T) {
 	obstacle, _ := Submit(&api.Submit{Id: "j.1", Work: &api.Work{Source: "1"}})
 	for name, c := range map[string]struct {
 		unstarted        uint32
-		before, subtasks []*scheduler.Submit
+		before, subtasks []*record.Submit
 	}{
 		"no started input":    {unstarted: 3},
-		"a taken ID":          {unstarted: 2, before: []*scheduler.Submit{obstacle}},
-		"the ID of a subtask": {unstarted: 2, subtasks: []*scheduler.Submit{obstacle}},
+		"a taken ID":          {unstarted: 2, before: []*record.Submit{obstacle}},
+		"the ID of a subtask": {unstarted: 2, subtasks: []*record.Submit{obstacle}},
 	} {
 		w := newJobWorld(t, 1)
 		w.submitAll(3, 0)
 		for _, s := range c.before {
 			w.do(s)
 		}
-		report := &scheduler.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success,
-			InputsDone: 1, Submits: c.subtasks, Yield: &scheduler.Yield{Unstarted: c.unstarted}}
+		report := &record.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success,
+			InputsDone: 1, Submits: c.subtasks, Yield: &record.Yield{Unstarted: c.unstarted}}
 		AddParts(w.State, report)
 		w.do(report)
 		if x := w.Task("j.0"); x.Attempt != 2 || x.Failures > 0 || x.InputSpan().Count != 3 || w.Job("j").Done > 0 {

@@ -15,7 +15,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/service"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // limitedService refuses the calls that need keys, or a worker for other work than handlers.
@@ -51,11 +51,11 @@ type alone struct{ addr string }
 
 // Nodes implements service.Members.
 func (a alone) Nodes(context.Context, bool, bool) []*api.NodeInfo {
-	return []*api.NodeInfo{{Id: nodeID, Api: a.addr, Role: "leader", Voter: true, Reachable: true, Level: scheduler.NewestLevel}}
+	return []*api.NodeInfo{{Id: nodeID, Api: a.addr, Role: "leader", Voter: true, Reachable: true, Level: record.NewestLevel}}
 }
 
 // LeaveOpenStage implements service.Members.
-func (alone) LeaveOpenStage(context.Context, *scheduler.Secure) error { return errors.ErrUnsupported }
+func (alone) LeaveOpenStage(context.Context, *record.Secure) error { return errors.ErrUnsupported }
 
 // AwaitSpread implements service.Members.
 func (alone) AwaitSpread(context.Context, bool) string { return "" }

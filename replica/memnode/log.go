@@ -11,7 +11,7 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // term is the only term of the log.
@@ -30,7 +30,7 @@ type memoryLog struct {
 
 type proposal struct {
 	time    int64
-	command scheduler.Command
+	command record.Command
 	done    func(logtypes.Result, error)
 }
 
@@ -45,7 +45,7 @@ func (l *memoryLog) ProposeWeighted(cmd []byte, _ int, done func(logtypes.Result
 		return logtypes.ErrTooLarge
 	}
 	// The command shares memory with its encoding, which the caller may use again.
-	decoded, err := scheduler.DecodeCommand(wire.NewReader(slices.Clone(cmd)))
+	decoded, err := record.DecodeCommand(wire.NewReader(slices.Clone(cmd)))
 	if err != nil {
 		return err
 	}

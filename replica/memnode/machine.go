@@ -8,6 +8,7 @@ import (
 	"farm/internal/chunk"
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // machine is the store.Machine of a node in memory. All its records stay in the overlay.
@@ -31,7 +32,7 @@ func newMachine(onApply func(store.Applied)) (*machine, error) {
 }
 
 // apply applies a log entry with one command.
-func (m *machine) apply(now int64, c scheduler.Command) *scheduler.Result {
+func (m *machine) apply(now int64, c record.Command) *record.Result {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.index++
@@ -40,8 +41,8 @@ func (m *machine) apply(now int64, c scheduler.Command) *scheduler.Result {
 		m.records.Compact()
 	}
 	m.state.Advance(now)
-	results := []scheduler.Result{m.state.Step(c)}
-	m.onApply(store.Applied{Index: m.index, Term: term, State: m.state, Commands: []scheduler.Command{c}, Results: results, Effects: m.state.Effects()})
+	results := []record.Result{m.state.Step(c)}
+	m.onApply(store.Applied{Index: m.index, Term: term, State: m.state, Commands: []record.Command{c}, Results: results, Effects: m.state.Effects()})
 	close(m.next)
 	m.next = make(chan struct{})
 	return &results[0]
@@ -104,7 +105,7 @@ func (m *machine) Release(scan, index uint64) {
 }
 
 // Moment implements store.Machine.
-func (m *machine) Moment(index uint64) *scheduler.Moment { return m.records.Moment(index) }
+func (m *machine) Moment(index uint64) *record.ScanMoment { return m.records.Moment(index) }
 
 // Pinned implements store.Machine.
 func (m *machine) Pinned(index uint64, names []string) *scheduler.State {

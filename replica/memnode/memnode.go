@@ -27,6 +27,7 @@ import (
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -58,9 +59,9 @@ func Start(l net.Listener) (*Node, error) {
 	n.View((*scheduler.State).KeepFullBackoffs) // no other goroutine has the state yet
 	n.serve(l, n.startParts(m))
 	err = errors.Join(
-		n.store.Commit(n.life.Ctx, &scheduler.FoundCluster{Cluster: nodeID}),
-		n.store.Commit(n.life.Ctx, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}),
-		n.store.Commit(n.life.Ctx, &scheduler.AdoptWork{}))
+		n.store.Commit(n.life.Ctx, &record.FoundCluster{Cluster: nodeID}),
+		n.store.Commit(n.life.Ctx, &record.RaiseLevel{Level: record.NewestLevel}),
+		n.store.Commit(n.life.Ctx, &record.AdoptWork{}))
 	if err != nil {
 		n.Stop()
 		return nil, err
@@ -148,7 +149,7 @@ func (n *Node) Skip(d time.Duration) { n.store.Clock.Skip(d) }
 // RunDue brings the state to the time of the clock. It fails only if the node has stopped.
 func (n *Node) RunDue() error {
 	for {
-		err := errors.Join(n.dispatch.RunDue(n.life.Ctx), n.store.Commit(n.life.Ctx, &scheduler.Tick{}))
+		err := errors.Join(n.dispatch.RunDue(n.life.Ctx), n.store.Commit(n.life.Ctx, &record.Tick{}))
 		if err == nil || n.life.Ctx.Err() != nil { // other errors are timeouts, for example under a debugger
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The series of a queue cover this many intervals of this length.
@@ -37,12 +38,12 @@ type interval struct {
 }
 
 type tally struct {
-	scope  scheduler.Scope
+	scope  record.Scope
 	counts [seriesCount]uint32
 }
 
 // add counts an event in a series.
-func (a *activity) add(at int64, scope *scheduler.Scope, series int) {
+func (a *activity) add(at int64, scope *record.Scope, series int) {
 	number := at / intervalTime
 	in := &a.ring[number%intervals]
 	switch {
@@ -53,10 +54,10 @@ func (a *activity) add(at int64, scope *scheduler.Scope, series int) {
 	}
 	queue := in.byQueue[scope.Queue]
 	if queue == nil {
-		if len(in.byQueue) == scheduler.MaxQueues {
+		if len(in.byQueue) == record.MaxQueues {
 			return
 		}
-		queue = &tally{scope: scheduler.Scope{Queue: scope.Queue}}
+		queue = &tally{scope: record.Scope{Queue: scope.Queue}}
 		in.byQueue[scope.Queue] = queue
 	}
 	queue.counts[series]++

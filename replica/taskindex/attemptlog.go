@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"farm/internal/work/warning"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -26,25 +26,25 @@ const (
 // span describes one attempt.
 type span struct {
 	task, job, worker        string
-	scope                    scheduler.Scope
+	scope                    record.Scope
 	number                   uint32
 	assigned, started, ended int64
 	outcome, cause           string
 	rerunBy                  string // namespace that is the reason for the outcome rerun
-	answered                 bool   // the cause is no problem, see scheduler.TaskRecord.Answered
-	usage                    scheduler.AttemptUsage
+	answered                 bool   // the cause is no problem, see record.Task.Answered
+	usage                    record.AttemptUsage
 }
 
 // spanOf returns the current or last attempt of a task, without its end.
-func spanOf(t *scheduler.TaskRecord) span {
+func spanOf(t *record.Task) span {
 	return span{task: t.ID, job: t.Job, worker: t.Worker, scope: scopeOf(t), number: t.Attempt, assigned: t.Started, started: t.Started, usage: t.Usage}
 }
 
 // findCause sets the cause that the task has stored for the attempt, if there is one.
-func (a *span) findCause(t *scheduler.TaskRecord) {
+func (a *span) findCause(t *record.Task) {
 	for _, stored := range t.ReadCauses() {
 		if number, cause := splitCause(stored); number == a.number && warning.KindOfCause(cause) != dropped {
-			a.outcome, a.cause = scheduler.Failed.String(), cause
+			a.outcome, a.cause = record.Failed.String(), cause
 			if worker, ok := warning.LostWorker(cause); ok {
 				a.outcome, a.worker = lost, worker
 			} else if warning.KindOfCause(cause) == returned {
@@ -64,14 +64,14 @@ type attemptLog struct {
 	notable, quick spanRing
 	complete       int64 // the log has all attempts that ended after this time
 
-	reported *scheduler.TaskRecord // task between Reported and Unassigned
-	report   *scheduler.Complete
+	reported *record.Task // task between Reported and Unassigned
+	report   *record.Complete
 	ending   []endingSpan // unsuccessful attempts that ended in the current entry
 }
 
 type endingSpan struct {
 	span
-	record *scheduler.TaskRecord
+	record *record.Task
 }
 
 type spanRing struct {
@@ -95,14 +95,14 @@ func (l *attemptLog) add(a *span) {
 	r.oldest = (r.oldest + 1) % RecentAttempts
 }
 
-// Reported implements scheduler.Observer.
-func (d *contents) Reported(t *scheduler.TaskRecord, c *scheduler.Complete) {
+// Reported implements retention.Observer.
+func (d *contents) Reported(t *record.Task, c *record.Complete) {
 	d.attempts.reported, d.attempts.report = t, c
 	d.timeCall(t, c)
 }
 
-// Unassigned implements scheduler.Observer.
-func (d *contents) Unassigned(t *scheduler.TaskRecord) {
+// Unassigned implements retention.Observer.
+func (d *contents) Unassigned(t *record.Task) {
 	l, a := &d.attempts, spanOf(t)
 	a.ended, a.outcome = d.state.Clock, returned
 	if c := l.report; l.reported == t {
@@ -111,13 +111,13 @@ func (d *contents) Unassigned(t *scheduler.TaskRecord) {
 			a.started = max(a.assigned, a.ended-c.Duration)
 		}
 		switch c.Status {
-		case scheduler.Blocked:
+		case record.Blocked:
 			a.outcome = blocked
-		case scheduler.Incomplete:
+		case record.Incomplete:
 			a.outcome = rerun
-		case scheduler.Unfit, scheduler.Disturbed, scheduler.Elsewhere: // the attempt is returned
-		case scheduler.Success:
-			a.outcome = scheduler.Succeeded.String()
+		case record.Unfit, record.Disturbed, record.Elsewhere: // the attempt is returned
+		case record.Success:
+			a.outcome = record.Succeeded.String()
 			l.add(&a)
 			return
 		default:
@@ -132,14 +132,14 @@ func (d *contents) Unassigned(t *scheduler.TaskRecord) {
 func (d *contents) settleAttempts() {
 	for i := range d.attempts.ending {
 		a := &d.attempts.ending[i]
-		if a.record.State == scheduler.Cancelled {
-			a.outcome = scheduler.Cancelled.String()
+		if a.record.State == record.Cancelled {
+			a.outcome = record.Cancelled.String()
 		}
 		if o := a.record.Options; a.outcome == rerun && o != nil && o.Sharing != nil {
 			a.rerunBy, a.scope = o.Sharing.RerunBy, scopeOf(a.record) // the attempt may have revealed an import
 		}
 		a.findCause(a.record)
-		a.answered = a.outcome == scheduler.Failed.String() && a.record.Answered()
+		a.answered = a.outcome == record.Failed.String() && a.record.Answered()
 		isProblem := a.cause != "" && a.outcome != returned && !a.answered
 		if isProblem && !a.record.State.Final() {
 			d.activity.add(a.ended, &a.scope, seriesRetried)

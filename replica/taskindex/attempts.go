@@ -8,6 +8,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Numbers of attempts in one answer.
@@ -73,7 +74,7 @@ func (p *spanPicker) compare(a, b *span) int {
 func (p *spanPicker) add(a *span) {
 	q := p.request
 	switch {
-	case q.Window > 0 && a.ended < p.now-q.Window && a.outcome != scheduler.Running.String():
+	case q.Window > 0 && a.ended < p.now-q.Window && a.outcome != record.Running.String():
 		return
 	case q.Task == "" && a.outcome == returned: // most of these never had a slot
 		return
@@ -99,7 +100,7 @@ func (p *spanPicker) trim() {
 
 // addRunning adds the attempts that have a slot of a worker. The worker has received the others in
 // advance.
-func (p *spanPicker) addRunning(w *scheduler.Worker, assigned []*scheduler.TaskRecord) {
+func (p *spanPicker) addRunning(w *record.Worker, assigned []*record.Task) {
 	busy := map[string]bool{}
 	taken := map[string]uint32{} // by pool
 	for _, t := range assigned {
@@ -111,7 +112,7 @@ func (p *spanPicker) addRunning(w *scheduler.Worker, assigned []*scheduler.TaskR
 			taken[pool]++
 			busy[t.Namespace] = t.Namespace != ""
 			a := spanOf(t)
-			a.outcome = scheduler.Running.String()
+			a.outcome = record.Running.String()
 			p.add(&a)
 		}
 	}
@@ -137,12 +138,12 @@ func (p *spanPicker) addTask(id string) {
 }
 
 // storedSpans returns the attempts that a record mentions, by number.
-func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
+func storedSpans(t *record.Task) map[uint32]span {
 	last := spanOf(t)
 	last.ended, last.outcome = t.Finished, t.State.String()
 	if t.Blocked() {
 		last.outcome = blocked
-	} else if t.State == scheduler.Queued {
+	} else if t.State == record.Queued {
 		last.outcome = returned
 	}
 	last.findCause(t)
@@ -163,7 +164,7 @@ func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 	out[last.number] = last
 	if second := t.SecondAttempt(); second != nil {
 		a := spanOf(second)
-		a.outcome = scheduler.Running.String()
+		a.outcome = record.Running.String()
 		out[a.number] = a
 	}
 	delete(out, 0) // the time before the first attempt

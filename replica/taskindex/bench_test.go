@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-var benchTasks = flag.Int("tasks", scheduler.MaxFinished, "number of finished tasks in benchmarks; a tenth as many wait")
+var benchTasks = flag.Int("tasks", record.MaxFinished, "number of finished tasks in benchmarks; a tenth as many wait")
 
 func benchID(i int) string { return fmt.Sprintf("t-%024d", i) }
 
@@ -45,12 +45,12 @@ func largeState(b *testing.B) *indexedState {
 			cause = fmt.Sprint("error: no user ", i)
 			f.state.Settle()
 		}
-		f.run(benchID(i), cause, scheduler.TaskOptions{Queue: fmt.Sprint("q", i%7), Key: fmt.Sprint("k", i%1000)})
+		f.run(benchID(i), cause, record.TaskOptions{Queue: fmt.Sprint("q", i%7), Key: fmt.Sprint("k", i%1000)})
 	}
 	for i := range *benchTasks / 10 {
-		f.apply(submit(fmt.Sprint("w", i), scheduler.TaskOptions{Queue: fmt.Sprint("q", i%7), Needs: []string{"label:gpu=1"}}))
+		f.apply(submit(fmt.Sprint("w", i), record.TaskOptions{Queue: fmt.Sprint("q", i%7), Needs: []string{"label:gpu=1"}}))
 	}
-	if n := f.ask(overviewCall, nil).GetOverview().Tasks; int(n["succeeded"]+n["failed"]) != min(*benchTasks, scheduler.MaxFinished) {
+	if n := f.ask(overviewCall, nil).GetOverview().Tasks; int(n["succeeded"]+n["failed"]) != min(*benchTasks, record.MaxFinished) {
 		b.Fatalf("the farm keeps %v", n)
 	}
 	return f

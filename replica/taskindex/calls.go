@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The figures of deployed methods cover this many periods of this length. Each period counts at most maxCountedMethods.
@@ -34,7 +35,7 @@ type callTally struct {
 }
 
 // tallyOf returns the tally for an event of a task, or nil if the event does not count.
-func (d *contents) tallyOf(t *scheduler.TaskRecord, at int64) *callTally {
+func (d *contents) tallyOf(t *record.Task, at int64) *callTally {
 	method := t.Method()
 	if method == "" {
 		return nil
@@ -57,14 +58,14 @@ func (d *contents) tallyOf(t *scheduler.TaskRecord, at int64) *callTally {
 }
 
 // countCall counts a finished task if it has called a deployed method.
-func (d *contents) countCall(t *scheduler.TaskRecord) {
+func (d *contents) countCall(t *record.Task) {
 	tally := d.tallyOf(t, t.Finished)
-	if tally == nil || t.State == scheduler.Cancelled {
+	if tally == nil || t.State == record.Cancelled {
 		return
 	}
 	tally.calls++
 	switch {
-	case t.State == scheduler.Succeeded:
+	case t.State == record.Succeeded:
 	case t.Answered():
 		tally.errors++
 	default:
@@ -73,7 +74,7 @@ func (d *contents) countCall(t *scheduler.TaskRecord) {
 }
 
 // timeCall adds the duration in a report.
-func (d *contents) timeCall(t *scheduler.TaskRecord, c *scheduler.Complete) {
+func (d *contents) timeCall(t *record.Task, c *record.Complete) {
 	if tally := d.tallyOf(t, d.state.Clock); tally != nil && c.Duration > 0 {
 		*tally = tally.plus(callTally{attempts: 1, took: c.Duration, longest: c.Duration})
 	}

@@ -8,7 +8,7 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/work/warning"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxGeneralBytes is the greatest length of the cause of a group.
@@ -22,7 +22,7 @@ func splitCause(stored string) (attempt uint32, cause string) {
 }
 
 // lastCause returns the reason why a task failed, in the form "kind: message".
-func lastCause(t *scheduler.TaskRecord) string {
+func lastCause(t *record.Task) string {
 	if len(t.Causes) == 0 {
 		return ""
 	}
@@ -30,10 +30,10 @@ func lastCause(t *scheduler.TaskRecord) string {
 	if t.LostTooOften() {
 		return "lost: " + cause
 	}
-	if t.State == scheduler.Failed && warning.HasStandardError(cause) {
+	if t.State == record.Failed && warning.HasStandardError(cause) {
 		// The stored cause has only the beginning of standard error, and the last line usually tells more.
 		if _, last := warning.SplitStandardError(apiconv.Task(t).Error.GetMessage()); last != "" {
-			return firstLine(cause) + " " + text.Clip(last, scheduler.MaxCauseBytes)
+			return firstLine(cause) + " " + text.Clip(last, record.MaxCauseBytes)
 		}
 	}
 	return cause

@@ -2,7 +2,7 @@ package taskindex
 
 import (
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // caveat is what an operator must know about a finished task, beyond its state and its hearing.
@@ -14,7 +14,7 @@ const (
 	caveats
 )
 
-func (d *contents) caveatOf(t *scheduler.TaskRecord) caveat {
+func (d *contents) caveatOf(t *record.Task) caveat {
 	if d.state.Owes(t) {
 		return owed
 	}

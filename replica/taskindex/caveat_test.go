@@ -9,7 +9,7 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/work/problem"
 	"farm/internal/work/warning/caution"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // wantAdvice checks whether the problems have a text, also after a restart.
@@ -48,27 +48,27 @@ func TestUnreportedWaitIsACaution(t *testing.T) {
 	const levelWithoutSources = 8 // of release 0.8, whose tasks stay in the state
 	f := newIndexedState(t, levelWithoutSources)
 	f.apply(workerUp("w", 4))
-	f.run("old-level", "panic: no", scheduler.TaskOptions{})
-	f.apply(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
-	old := &scheduler.Submit{ID: "old-client", Kind: scheduler.Run, Unreported: true}
-	logged, err := scheduler.DecodeCommand(wire.NewReader(old.AppendTo(nil)))
+	f.run("old-level", "panic: no", record.TaskOptions{})
+	f.apply(&record.RaiseLevel{Level: record.NewestLevel})
+	old := &record.Submit{ID: "old-client", Kind: record.Run, Unreported: true}
+	logged, err := record.DecodeCommand(wire.NewReader(old.AppendTo(nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.apply(logged)
 	f.apply(f.report("old-client", "panic: no"))
-	f.run("new", "panic: no", scheduler.TaskOptions{})
+	f.run("new", "panic: no", record.TaskOptions{})
 	wantSeen(t, f, "old-client", "old-level")
 }
 
 func TestFailuresOfAJob(t *testing.T) {
-	f := newIndexedState(t, scheduler.NewestLevel)
-	f.apply(workerUp("w", 4), &scheduler.OpenJob{ID: "j"})
+	f := newIndexedState(t, record.NewestLevel)
+	f.apply(workerUp("w", 4), &record.OpenJob{ID: "j"})
 	for _, id := range []string{"j.0", "j.1"} {
-		f.apply(&scheduler.Submit{ID: id, Job: "j", Kind: scheduler.Run})
+		f.apply(&record.Submit{ID: id, Job: "j", Kind: record.Run})
 		f.apply(f.report(id, "panic: no"))
 	}
-	f.run("single", "error: other", scheduler.TaskOptions{})
+	f.run("single", "error: other", record.TaskOptions{})
 	wantAdvice(t, f, "3 tasks have failed, 2 of them in job j\nSee: farm task list --state failed", true)
 	wantSeen(t, f, "j.0", "j.1") // farm does not record who reads the results
 }

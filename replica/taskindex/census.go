@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -88,13 +89,13 @@ func (r *reader) renewCensus() *census {
 	for more := true; more && after < c.last && r.err == nil; {
 		r.step(func(s *scheduler.State) {
 			reasons := s.WaitReasons()
-			after, more = s.LiveFrom(after, stepTasks, func(t *scheduler.TaskRecord) bool {
+			after, more = s.LiveFrom(after, stepTasks, func(t *record.Task) bool {
 				if r.skipsTimers && sleeps(t, s.Clock) {
 					c.partial = true
 					return true
 				}
 				c.add(t, reasons.Of(t))
-				if t.Job != "" && t.State == scheduler.Running {
+				if t.Job != "" && t.State == record.Running {
 					c.jobs[t.Job].stragglers.add(s, t, r.now)
 				}
 				return true
@@ -109,9 +110,9 @@ func (r *reader) renewCensus() *census {
 }
 
 // sleeps reports whether a task waits for the time of its first attempt.
-func sleeps(t *scheduler.TaskRecord, now int64) bool { return t.NotBefore > now && t.Attempt == 0 }
+func sleeps(t *record.Task, now int64) bool { return t.NotBefore > now && t.Attempt == 0 }
 
-func (c *census) add(t *scheduler.TaskRecord, wait scheduler.WaitReason) {
+func (c *census) add(t *record.Task, wait record.WaitReason) {
 	traits := traitsOf(t, wait)
 	class := c.classes.add(&traits)
 	id := class.id

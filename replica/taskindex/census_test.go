@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const backlog = 2 * stepTasks
@@ -17,16 +17,16 @@ const backlog = 2 * stepTasks
 func withBacklog(t testing.TB) *indexedState {
 	f := withWorker(t)
 	for i := range backlog {
-		f.apply(submit(fmt.Sprint(i), scheduler.TaskOptions{Needs: []string{"label:gpu=1"}}))
+		f.apply(submit(fmt.Sprint(i), record.TaskOptions{Needs: []string{"label:gpu=1"}}))
 	}
 	return f
 }
 
 func TestSearchSeesChangesSinceTheCensus(t *testing.T) {
 	f := withBacklog(t)
-	f.apply(&scheduler.Submit{ID: "flaky", Kind: scheduler.Run, Retries: 1, Options: new(inMail)})
+	f.apply(&record.Submit{ID: "flaky", Kind: record.Run, Retries: 1, Options: new(inMail)})
 	f.ask(overviewCall, nil)
-	f.apply(&scheduler.SetQueue{Name: "mail", Paused: new(true)}, f.report("flaky", "error: refused"))
+	f.apply(&record.SetQueue{Name: "mail", Paused: new(true)}, f.report("flaky", "error: refused"))
 	for _, q := range []*api.SearchTasks{{Text: "refused"}, {Waiting: "its queue, which is paused"}} {
 		if ids, _ := f.searchAll(q, nil); !slices.Equal(ids, []string{"flaky"}) {
 			t.Errorf("%v finds %v", q, ids)
@@ -43,7 +43,7 @@ func TestQueryDoesNotWaitForARecount(t *testing.T) {
 		f := withBacklog(t)
 		queued := func() uint64 { return f.ask(overviewCall, nil).GetOverview().Tasks["queued"] }
 		queued()
-		f.apply(&scheduler.Cancel{ID: "0"})
+		f.apply(&record.Cancel{ID: "0"})
 		f.pass(time.Duration(backlog * censusAgePerTask))
 		if queued() != backlog {
 			t.Error("the query has counted")
@@ -58,7 +58,7 @@ func TestQueryDoesNotWaitForARecount(t *testing.T) {
 
 func TestSearchForProblemsCountsNoTimers(t *testing.T) {
 	f := withBacklog(t)
-	timer := submit("timer", scheduler.TaskOptions{Needs: []string{"label:gpu=1"}})
+	timer := submit("timer", record.TaskOptions{Needs: []string{"label:gpu=1"}})
 	timer.Delay = int64(time.Hour)
 	f.apply(timer)
 	expect := func(when string, want uint64) {
@@ -73,6 +73,6 @@ func TestSearchForProblemsCountsNoTimers(t *testing.T) {
 		t.Errorf("the next overview has %d tasks, want %d", got, backlog+1)
 	}
 	f.pass(time.Hour)
-	f.apply(&scheduler.Tick{})
+	f.apply(&record.Tick{})
 	expect("at the start time", backlog+1)
 }

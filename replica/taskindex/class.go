@@ -8,24 +8,24 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/work/source"
 	"farm/internal/work/warning"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // traits are the properties that many tasks have in common.
 type traits struct {
-	scope    scheduler.Scope
-	state    scheduler.TaskState
+	scope    record.Scope
+	state    record.TaskState
 	troubled bool   // the task has an error or a cause, in which a search can find text
 	cause    string // of a failed or retrying task, see generalize
 	retrying bool   // the task is unfinished, and an attempt has failed or it is circling
-	answered bool   // the error of the failed or retrying task is no problem, see scheduler.TaskRecord.Answered
+	answered bool   // the error of the failed or retrying task is no problem, see record.Task.Answered
 	skipped  bool   // the task has failed only because an earlier job lacks results, and that job has the problem
 	source   source.Source
 	hearing  source.Hearing
 	caveat   caveat
-	handling scheduler.Handling
+	handling record.Handling
 	pooled   bool // the scope lacks the names of the namespaces, see pool.go
-	wait     scheduler.WaitReason
+	wait     record.WaitReason
 }
 
 // anyNamespace is a name that only a pattern for all namespaces matches.
@@ -34,7 +34,7 @@ var anyNamespace = []string{"*"}
 // scopeOf returns the scope of a task. For a private cell it leaves out the names of the imports, which
 // would give almost each transaction its own class. They make no difference, because only the cell's own
 // token and tokens for all namespaces see it.
-func scopeOf(t *scheduler.TaskRecord) scheduler.Scope {
+func scopeOf(t *record.Task) record.Scope {
 	x := t.Scope()
 	if t.IsTransaction() && x.PrivateCell() {
 		x.Imports = anyNamespace
@@ -42,14 +42,14 @@ func scopeOf(t *scheduler.TaskRecord) scheduler.Scope {
 	return x
 }
 
-func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
+func traitsOf(t *record.Task, wait record.WaitReason) traits {
 	x := traits{scope: scopeOf(t), state: t.State, troubled: len(t.Causes) > 0, wait: wait}
-	x.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= scheduler.SuspectLosses || t.Circling())
-	if t.State == scheduler.Failed || x.retrying {
+	x.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= record.SuspectLosses || t.Circling())
+	if t.State == record.Failed || x.retrying {
 		x.troubled, x.answered, x.cause = true, t.Answered(), generalize(lastCause(t))
 	}
 	x.source, x.hearing = t.Source(), t.Hearing()
-	x.handling, x.skipped = t.Handling(), t.OnlySkipped()
+	x.handling, x.skipped = t.Handling, t.OnlySkipped()
 	if x.answered { // its texts would use up the classes
 		x.cause = kinds.ReturnedError
 	}
@@ -183,14 +183,14 @@ func nameOf(property name, value string) name {
 }
 
 // appendNames appends the names of a task.
-func appendNames(names []name, t *scheduler.TaskRecord, cause string) []name {
+func appendNames(names []name, t *record.Task, cause string) []name {
 	names = appendName(appendName(names, jobName, t.Job), parentName, t.Parent)
 	if t.Options != nil {
 		names = appendName(names, keyName, t.Options.Key)
 		names = appendName(names, methodName, t.Method())
 	}
 	names = appendConcerns(names, t)
-	if t.State != scheduler.Queued {
+	if t.State != record.Queued {
 		names = appendName(names, workerName, t.Worker)
 	}
 	if cause != "" {

@@ -9,23 +9,23 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/testutil/seeds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Tasks end between the pages of a list, and between the steps of one page.
 func TestEachTaskIsOnOnePage(t *testing.T) {
 	for seed := range seeds.Range(1, 300) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		f := newIndexedState(t, scheduler.NewestLevel)
+		f := newIndexedState(t, record.NewestLevel)
 		var want []string
 		for i := range 1 + r.IntN(40) {
 			want = append(want, fmt.Sprint("t", i))
-			f.apply(submit(want[i], scheduler.TaskOptions{}))
+			f.apply(submit(want[i], record.TaskOptions{}))
 		}
 		endSome := func(most int) {
 			for range r.IntN(most + 1) {
 				f.pass(time.Millisecond)
-				f.apply(&scheduler.Cancel{ID: want[r.IntN(len(want))]}, &scheduler.Cancel{ID: want[r.IntN(len(want))]})
+				f.apply(&record.Cancel{ID: want[r.IntN(len(want))]}, &record.Cancel{ID: want[r.IntN(len(want))]})
 			}
 		}
 		endSome(5)

@@ -13,6 +13,7 @@ import (
 	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // MaxFilterBytes is the greatest size of the cause, the text, and the labels of a search together.
@@ -20,18 +21,18 @@ const MaxFilterBytes = 32 << 10
 
 // filter has the conditions of a search. A zero field is no condition, except for until.
 type filter struct {
-	token         *scheduler.Token
-	scope         scheduler.Scope // without a namespace
+	token         *record.Token
+	scope         record.Scope // without a namespace
 	namespaces    *group.Filter
-	state         scheduler.TaskState
+	state         record.TaskState
 	retrying      bool
 	hearing       source.Hearing
 	caveat        caveat
 	hasSource     func(source.Source) bool
 	skipsTimers   bool
 	hasJob        bool // the names include a job
-	onlyUnhandled bool // see scheduler.Handling
-	otherThan     scheduler.TaskState
+	onlyUnhandled bool // see record.Handling
+	otherThan     record.TaskState
 	cause         string // a kind, or the cause of a group
 	details       string // pattern for matchesCause, if the request asks for only a part of the group
 	waiting       string
@@ -51,7 +52,7 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 		return nil, err
 	}
 	f := &filter{token: r.token, namespaces: namespaces, cause: cmp.Or(generalize(q.Cause), q.Cause), waiting: q.Waiting, text: strings.ToLower(q.Text), until: math.MaxInt64,
-		scope: scheduler.Scope{By: l.GetBy(), Queue: l.GetQueue(), Needs: slices.Compact(slices.Sorted(slices.Values(l.GetNeeds())))}}
+		scope: record.Scope{By: l.GetBy(), Queue: l.GetQueue(), Needs: slices.Compact(slices.Sorted(slices.Values(l.GetNeeds())))}}
 	if line := firstLine(q.Cause); line != f.cause {
 		f.details = line
 	}
@@ -65,11 +66,11 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 	f.retrying = l.GetState() == "retrying"
 	f.hearing = hearings[l.GetState()]
 	if f.hearing != 0 {
-		f.state = scheduler.Failed
+		f.state = record.Failed
 	}
 	for !f.retrying && f.hearing == 0 && f.state.String() != l.GetState() {
 		f.state++
-		if f.state > scheduler.Cancelled {
+		if f.state > record.Cancelled {
 			return nil, fmt.Errorf("unknown state %.40q: use queued, running, retrying, succeeded, failed, unheard, unconfirmed or cancelled", l.GetState())
 		}
 	}
@@ -102,7 +103,7 @@ func (f *filter) hasTraits(x *traits) bool {
 }
 
 // hasNamespaces reports whether a scope has a wanted namespace, and whether the token sees it.
-func (f *filter) hasNamespaces(scope scheduler.Scope) bool {
+func (f *filter) hasNamespaces(scope record.Scope) bool {
 	return f.namespaces.Accepts(scope.Namespace) && (f.token == nil || f.token.Sees(scope))
 }
 
@@ -112,13 +113,13 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 		return false
 	case f.hearing != 0 && f.hearing != x.hearing, f.otherThan != 0 && f.otherThan == x.state, f.hasSource != nil && !f.hasSource(x.source):
 		return false
-	case !x.handling.ListedFor(f.hasJob, f.state != 0), f.onlyUnhandled && x.handling != scheduler.Unhandled:
+	case !x.handling.ListedFor(f.hasJob, f.state != 0), f.onlyUnhandled && x.handling != record.Unhandled:
 		return false
 	case x.skipped && f.state != 0 && !f.hasJob: // a list of failures has each bad input once
 		return false
 	case f.caveat != noCaveat && f.caveat != x.caveat:
 		return false
-	case f.cause != "" && ((x.state != scheduler.Failed && !f.retrying) || (x.cause != "" && f.cause != x.cause && f.cause != warning.KindOfCause(x.cause))):
+	case f.cause != "" && ((x.state != record.Failed && !f.retrying) || (x.cause != "" && f.cause != x.cause && f.cause != warning.KindOfCause(x.cause))):
 		return false
 	}
 	return accepts(f.scope.Queue, x.scope.Queue) && accepts(f.scope.By, x.scope.By) && containsAll(x.scope.Needs, f.scope.Needs)
@@ -127,7 +128,7 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 func (f *filter) hasTime(at int64) bool { return f.since <= at && at < f.until }
 
 // hasLive reports whether an unfinished task matches all conditions but the text.
-func (f *filter) hasLive(t *scheduler.TaskRecord, reasons scheduler.WaitReasons) bool {
+func (f *filter) hasLive(t *record.Task, reasons scheduler.WaitReasons) bool {
 	if f.skipsTimers && t.IsTimerOfNamespace() {
 		return false
 	}
@@ -144,17 +145,17 @@ func (f *filter) hasLive(t *scheduler.TaskRecord, reasons scheduler.WaitReasons)
 func (f *filter) readsErrors() bool { return f.text != "" || f.details != "" }
 
 // hasError reports whether a task has the text and the details of the cause.
-func (f *filter) hasError(t *scheduler.TaskRecord) bool {
+func (f *filter) hasError(t *record.Task) bool {
 	return (f.details == "" || matchesCause(f.details, lastCause(t))) && (f.text == "" || f.hasText(t))
 }
 
 // hasText reports whether the text is in a cause of the task or in its error.
-func (f *filter) hasText(t *scheduler.TaskRecord) bool {
+func (f *filter) hasText(t *record.Task) bool {
 	has := func(s string) bool { return strings.Contains(strings.ToLower(s), f.text) }
 	for _, stored := range t.ReadCauses() {
 		if _, cause := splitCause(stored); has(cause) {
 			return true
 		}
 	}
-	return t.State == scheduler.Failed && has(apiconv.Task(t).GetError().GetMessage())
+	return t.State == record.Failed && has(apiconv.Task(t).GetError().GetMessage())
 }

@@ -5,26 +5,26 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestHandledFailureIsNoProblem(t *testing.T) {
-	f := newIndexedState(t, scheduler.NewestLevel)
-	f.apply(workerUp("w", 4), &scheduler.OpenJob{ID: "j"}, &scheduler.Submit{ID: "j.0", Job: "j", Kind: scheduler.Run, Inputs: 1},
-		&scheduler.SealJob{ID: "j", Total: 1})
+	f := newIndexedState(t, record.NewestLevel)
+	f.apply(workerUp("w", 4), &record.OpenJob{ID: "j"}, &record.Submit{ID: "j.0", Job: "j", Kind: record.Run, Inputs: 1},
+		&record.SealJob{ID: "j", Total: 1})
 	f.apply(f.report("j.0", "panic: no"))
 	list := func(q *api.ListTasks) string {
 		ids, _ := f.searchAll(&api.SearchTasks{List: q}, nil)
 		return strings.Join(ids, " ")
 	}
 	for _, c := range []struct {
-		command         scheduler.Command
+		command         record.Command
 		problems        uint64
 		failed, unheard string
 	}{
-		{&scheduler.Tick{}, 1, "j.0", "j.0"},
-		{&scheduler.Replace{Job: "j", Round: 1, Task: "j.0", Last: true, Items: []scheduler.Replacement{{ID: "j.0/r1"}}}, 0, "j.0", "j.0"},
-		{&scheduler.RemoveTask{ID: "j.0"}, 0, "", ""},
+		{&record.Tick{}, 1, "j.0", "j.0"},
+		{&record.Replace{Job: "j", Round: 1, Task: "j.0", Last: true, Items: []record.Replacement{{ID: "j.0/r1"}}}, 0, "j.0", "j.0"},
+		{&record.RemoveTask{ID: "j.0"}, 0, "", ""},
 	} {
 		f.apply(c.command)
 		for range 2 { // also after a restart

@@ -3,14 +3,14 @@ package taskindex
 import (
 	"farm/internal/api"
 	"farm/internal/work/source"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // hearings has the parts of the failed tasks that a search takes as its state.
 var hearings = map[string]source.Hearing{"unheard": source.Unheard, "unconfirmed": source.Unconfirmed}
 
 // Heard moves a finished task to the class of its new hearing, handling or caveat. The scheduler calls it.
-func (d *contents) Heard(t *scheduler.TaskRecord) {
+func (d *contents) Heard(t *record.Task) {
 	d.Removed(t.ID, t.Finished)
 	d.insert(t)
 }
@@ -21,7 +21,7 @@ func (o *overviewer) addHearings(calls, awaited uint64) {
 	describe := func(tasks uint64, part source.Hearing, hasSource func(source.Source) bool) *api.FailureGroup {
 		g := &api.FailureGroup{Count: tasks}
 		if tasks > 0 {
-			f := &filter{token: o.token, state: scheduler.Failed, onlyUnhandled: true, hearing: part, hasSource: hasSource}
+			f := &filter{token: o.token, state: record.Failed, onlyUnhandled: true, hearing: part, hasSource: hasSource}
 			o.findNewest(g, o.selectClasses(f))
 		}
 		return g
@@ -33,6 +33,6 @@ func (o *overviewer) addHearings(calls, awaited uint64) {
 		o.out.Awaited = describe(awaited, source.Unconfirmed, source.Source.NeedsHearing)
 	}
 	if calls+awaited > 0 {
-		o.out.Unheard = describe(o.out.Tasks[scheduler.Failed.String()]-calls-awaited, source.Unheard, nil)
+		o.out.Unheard = describe(o.out.Tasks[record.Failed.String()]-calls-awaited, source.Unheard, nil)
 	}
 }

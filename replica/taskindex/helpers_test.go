@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 type recordMap map[string][]byte
@@ -53,7 +54,7 @@ func newIndexedState(t testing.TB, level uint64) *indexedState {
 		fn(f.state)
 	})
 	f.reload()
-	f.apply(&scheduler.FoundCluster{Cluster: "c"}, &scheduler.RaiseLevel{Level: level})
+	f.apply(&record.FoundCluster{Cluster: "c"}, &record.RaiseLevel{Level: level})
 	return f
 }
 
@@ -70,10 +71,10 @@ func (f *indexedState) reload() {
 }
 
 // apply applies one log entry.
-func (f *indexedState) apply(commands ...scheduler.Command) {
+func (f *indexedState) apply(commands ...record.Command) {
 	f.state.Advance(f.now)
 	for _, c := range commands {
-		if r := f.state.Step(c); r.Code == scheduler.Invalid {
+		if r := f.state.Step(c); r.Code == record.Invalid {
 			f.Fatalf("%+v: %s", c, r.Detail)
 		}
 	}
@@ -83,32 +84,32 @@ func (f *indexedState) apply(commands ...scheduler.Command) {
 
 func (f *indexedState) pass(d time.Duration) { f.now += int64(d) }
 
-func submit(id string, o scheduler.TaskOptions) *scheduler.Submit {
-	return &scheduler.Submit{ID: id, Kind: scheduler.Run, Options: &o}
+func submit(id string, o record.TaskOptions) *record.Submit {
+	return &record.Submit{ID: id, Kind: record.Run, Options: &o}
 }
 
-func workerUp(id string, slots uint32, has ...string) *scheduler.WorkerUp {
-	return &scheduler.WorkerUp{Worker: id, Incarnation: 1, Node: "n", Slots: slots, Has: has}
+func workerUp(id string, slots uint32, has ...string) *record.WorkerUp {
+	return &record.WorkerUp{Worker: id, Incarnation: 1, Node: "n", Slots: slots, Has: has}
 }
 
 // report returns the end of a running task. An empty cause means success.
-func (f *indexedState) report(id, cause string) *scheduler.Complete {
+func (f *indexedState) report(id, cause string) *record.Complete {
 	t := f.state.Task(id)
-	c := &scheduler.Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: scheduler.Success}
+	c := &record.Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: record.Success}
 	if kind, message, failed := strings.Cut(cause, ": "); failed {
-		c.Status, c.Cause = scheduler.Failure, cause
+		c.Status, c.Cause = record.Failure, cause
 		c.Outcome, _ = proto.Marshal(&api.Outcome{Error: &api.TaskError{Kind: kind, Message: message}})
 	}
 	return c
 }
 
 // run submits a task and ends it. A worker must have capacity for it.
-func (f *indexedState) run(id, cause string, o scheduler.TaskOptions) {
+func (f *indexedState) run(id, cause string, o record.TaskOptions) {
 	f.apply(submit(id, o))
 	f.apply(f.report(id, cause))
 }
 
-func (f *indexedState) ask(c *api.Call, token *scheduler.Token) *api.Reply {
+func (f *indexedState) ask(c *api.Call, token *record.Token) *api.Reply {
 	r := f.index.Answer(f.Context(), c, token, f.now)
 	if r.Error != nil {
 		f.Fatalf("%v: %v", c, r.Error)
@@ -122,12 +123,12 @@ func searchCall(q *api.SearchTasks) *api.Call {
 
 var overviewCall = &api.Call{Op: &api.Call_GetOverview{GetOverview: &api.GetOverview{}}}
 
-func (f *indexedState) attempts(q *api.ListAttempts, token *scheduler.Token) *api.AttemptSpans {
+func (f *indexedState) attempts(q *api.ListAttempts, token *record.Token) *api.AttemptSpans {
 	return f.ask(&api.Call{Op: &api.Call_ListAttempts{ListAttempts: q}}, token).GetAttempts()
 }
 
 // searchAll follows the cursors of a search.
-func (f *indexedState) searchAll(q *api.SearchTasks, token *scheduler.Token) (ids []string, count int) {
+func (f *indexedState) searchAll(q *api.SearchTasks, token *record.Token) (ids []string, count int) {
 	q = proto.CloneOf(q)
 	if q.List == nil {
 		q.List = &api.ListTasks{}
@@ -148,6 +149,6 @@ func (f *indexedState) searchAll(q *api.SearchTasks, token *scheduler.Token) (id
 	}
 }
 
-func tokenFor(namespace, queue string) *scheduler.Token {
-	return &scheduler.Token{ID: "token", Grant: scheduler.Grant{Namespaces: []string{namespace}, Queues: []string{queue}}}
+func tokenFor(namespace, queue string) *record.Token {
+	return &record.Token{ID: "token", Grant: record.Grant{Namespaces: []string{namespace}, Queues: []string{queue}}}
 }

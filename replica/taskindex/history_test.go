@@ -15,7 +15,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/seeds"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 var histories = flag.Int("histories", 4, "number of random histories")
@@ -39,16 +39,16 @@ func rarely[T any](h randomHistory, values ...T) (zero T) {
 func TestIndexAgreesWithScan(t *testing.T) {
 	for seed := range seeds.Range(1, *histories) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			level := []uint64{scheduler.NewestLevel, scheduler.FirstLevel}[seed%2]
+			level := []uint64{record.NewestLevel, record.FirstLevel}[seed%2]
 			h := randomHistory{newIndexedState(t, level), rand.New(rand.NewPCG(seed, 0))}
 			if seed%4 != 2 { // most classes with a namespace are then pooled
 				h.index.maxNamed = 2
 				h.reload()
 				h.index.Build(t.Context())
 			}
-			h.apply(&scheduler.OpenJob{ID: "j1"}, &scheduler.OpenJob{ID: "j2"})
+			h.apply(&record.OpenJob{ID: "j1"}, &record.OpenJob{ID: "j2"})
 			for i := range seed / 2 % 2 * (stepTasks + 100) { // searches then need the census
-				h.apply(submit(fmt.Sprint("stuck", i), scheduler.TaskOptions{Needs: []string{"label:rare=1"}}))
+				h.apply(submit(fmt.Sprint("stuck", i), record.TaskOptions{Needs: []string{"label:rare=1"}}))
 			}
 			for round := range 6 {
 				for range 400 {
@@ -71,38 +71,38 @@ func (h randomHistory) id() string { return fmt.Sprint("t", h.IntN(6000)) }
 
 func (h randomHistory) entry() {
 	h.pass(oneOf(h, 0, time.Millisecond, 300*time.Millisecond))
-	var commands []scheduler.Command
+	var commands []record.Command
 	for range h.IntN(12) {
 		commands = append(commands, h.command())
 	}
 	h.apply(commands...)
 }
 
-func (h randomHistory) command() scheduler.Command {
+func (h randomHistory) command() record.Command {
 	worker := oneOf(h, "w1", "w2")
 	switch n, assigned := h.IntN(100), h.state.Assigned(worker); {
 	case n < 30:
 		return h.submission()
 	case n < 75 && len(assigned) > 0:
 		c := h.report(assigned[0].ID, oneOf(h, "", "", "timeout: Too slow", fmt.Sprint("error: no user ", h.IntN(30))))
-		if c.Status == scheduler.Success && n < 35 {
-			c.Submits = []*scheduler.Submit{{ID: h.id() + "c", Kind: scheduler.Run}}
+		if c.Status == record.Success && n < 35 {
+			c.Submits = []*record.Submit{{ID: h.id() + "c", Kind: record.Run}}
 		}
 		return c
 	case n == 99:
-		return &scheduler.WorkerLost{Worker: worker, Incarnation: 1, Guess: true, Cause: "silence"}
+		return &record.WorkerLost{Worker: worker, Incarnation: 1, Guess: true, Cause: "silence"}
 	case n == 98:
-		return &scheduler.SetQueue{Name: "mail", Paused: new(rarely(h, true)), KeyConcurrency: new(h.Uint32N(2))}
+		return &record.SetQueue{Name: "mail", Paused: new(rarely(h, true)), KeyConcurrency: new(h.Uint32N(2))}
 	}
-	return oneOf[scheduler.Command](h, &scheduler.Cancel{ID: h.id()}, &scheduler.Retry{ID: h.id()}, &scheduler.RemoveTask{ID: h.id()}, workerUp(worker, 3, "label:gpu=1"))
+	return oneOf[record.Command](h, &record.Cancel{ID: h.id()}, &record.Retry{ID: h.id()}, &record.RemoveTask{ID: h.id()}, workerUp(worker, 3, "label:gpu=1"))
 }
 
-func (h randomHistory) submission() *scheduler.Submit {
-	c := submit(h.id(), scheduler.TaskOptions{Queue: oneOf(h, "", "mail"), Key: oneOf(h, "", "k1", "k2"), Needs: rarely(h, []string{"label:gpu=1"})})
+func (h randomHistory) submission() *record.Submit {
+	c := submit(h.id(), record.TaskOptions{Queue: oneOf(h, "", "mail"), Key: oneOf(h, "", "k1", "k2"), Needs: rarely(h, []string{"label:gpu=1"})})
 	c.Options.Keep, c.Options.Within = int64(rarely(h, time.Second, 1000*time.Hour)), int64(rarely(h, time.Second))
 	c.Namespace, c.Job, c.Retries, c.Delay = rarely(h, "a", "b"), rarely(h, "j1", "j2"), h.Uint32N(2), int64(rarely(h, time.Second, 300*time.Hour))
 	if after := rarely(h, h.id()); after != "" && after != c.ID {
-		c.Options.After, c.Options.AfterWhen = []string{after}, scheduler.AllSucceeded
+		c.Options.After, c.Options.AfterWhen = []string{after}, record.AllSucceeded
 	}
 	if c.Delay > 0 {
 		c.Options.Within = 0
@@ -116,17 +116,17 @@ type scannedTask struct {
 	cause, reason string
 }
 
-func (h randomHistory) scan(token *scheduler.Token) (out []scannedTask) {
+func (h randomHistory) scan(token *record.Token) (out []scannedTask) {
 	finished := h.state.Finished("", "", math.MaxInt)
-	slices.SortFunc(finished, func(a, b *scheduler.TaskRecord) int {
+	slices.SortFunc(finished, func(a, b *record.Task) int {
 		return cmp.Or(cmp.Compare(b.Finished, a.Finished), cmp.Compare(b.ID, a.ID))
 	})
 	for _, t := range append(h.state.Live("", "", math.MaxInt), finished...) {
 		x := scannedTask{Task: apiconv.Task(t), reason: h.state.WaitReasons().Of(t).Text}
-		if t.State == scheduler.Failed {
+		if t.State == record.Failed {
 			x.cause = generalize(lastCause(t))
 		}
-		if token == nil || token.CoversTask(t).Code == scheduler.OK {
+		if token == nil || token.CoversTask(t).Code == record.OK {
 			out = append(out, x)
 		}
 	}
@@ -150,7 +150,7 @@ func (t scannedTask) matches(q *api.SearchTasks) bool {
 }
 
 func (h randomHistory) compare() {
-	for _, token := range []*scheduler.Token{nil, oneOf(h, tokenFor("a", "*"), tokenFor("*", "mail"))} {
+	for _, token := range []*record.Token{nil, oneOf(h, tokenFor("a", "*"), tokenFor("*", "mail"))} {
 		all := h.scan(token)
 		h.compareOverview(all, token)
 		for range 20 {
@@ -175,7 +175,7 @@ func (h randomHistory) compare() {
 	}
 }
 
-func (h randomHistory) compareOverview(all []scannedTask, token *scheduler.Token) {
+func (h randomHistory) compareOverview(all []scannedTask, token *record.Token) {
 	want := map[string]uint64{}
 	for _, t := range all {
 		want[t.State]++

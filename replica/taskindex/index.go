@@ -22,6 +22,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Index is the index of one node. It is safe for concurrent use.
@@ -82,28 +83,28 @@ func (x *Index) follow(s *scheduler.State) *contents {
 	return x.data
 }
 
-// Retained implements scheduler.Observer. It ignores a task that is in the table already.
-func (d *contents) Retained(t *scheduler.TaskRecord) {
+// Retained implements retention.Observer. It ignores a task that is in the table already.
+func (d *contents) Retained(t *record.Task) {
 	c := d.insert(t)
 	if c == nil {
 		return
 	}
 	d.countCall(t)
 	switch {
-	case t.State == scheduler.Succeeded:
+	case t.State == record.Succeeded:
 		d.activity.add(t.Finished, &c.scope, seriesSucceeded)
-	case t.State == scheduler.Failed && !c.answered && !c.skipped:
+	case t.State == record.Failed && !c.answered && !c.skipped:
 		d.activity.add(t.Finished, &c.scope, seriesFailed)
 	}
 }
 
 // insert adds a finished task to the table. It returns its class, or nil if it has added nothing.
-func (d *contents) insert(t *scheduler.TaskRecord) *class {
+func (d *contents) insert(t *record.Task) *class {
 	if t.Outdated() {
 		return nil
 	}
 	var buffer [maxNames]name
-	traits := traitsOf(t, scheduler.WaitReason{})
+	traits := traitsOf(t, record.WaitReason{})
 	traits.caveat = d.caveatOf(t)
 	names := appendNames(buffer[:0], t, traits.cause)
 	c, namespaces := d.addFinished(&traits)
@@ -121,7 +122,7 @@ func (d *contents) insert(t *scheduler.TaskRecord) *class {
 	return c
 }
 
-// Removed implements scheduler.Observer.
+// Removed implements retention.Observer.
 func (d *contents) Removed(id string, finished int64) {
 	r, job, found := d.table.remove(place{finished, id})
 	if !found {
@@ -187,7 +188,7 @@ func (r *reader) load(ids []string) {
 
 // Answer answers a call of SearchTasks, GetOverview, ListAttempts, GetActivity or CountCalls with the tasks that the token
 // sees; a nil token sees all. now is the log time, or 0 if only the state knows it.
-func (x *Index) Answer(ctx context.Context, c *api.Call, token *scheduler.Token, now int64) *api.Reply {
+func (x *Index) Answer(ctx context.Context, c *api.Call, token *record.Token, now int64) *api.Reply {
 	r := x.newReader(ctx, token, now)
 	var reply *api.Reply
 	switch {
@@ -211,7 +212,7 @@ func (x *Index) Answer(ctx context.Context, c *api.Call, token *scheduler.Token,
 
 // OverviewOfProblems is like Answer for GetOverview, but can leave out the tasks that wait for their start time. They are
 // no problem, and the leader searches for problems every few seconds.
-func (x *Index) OverviewOfProblems(ctx context.Context, token *scheduler.Token, now int64) (*api.Overview, error) {
+func (x *Index) OverviewOfProblems(ctx context.Context, token *record.Token, now int64) (*api.Overview, error) {
 	r := x.newReader(ctx, token, now)
 	if r.err != nil {
 		return nil, r.err
@@ -228,7 +229,7 @@ const (
 )
 
 // recordWork returns the work of reading a task from the disk, in rows of the table. t can be nil.
-func recordWork(t *scheduler.TaskRecord) int {
+func recordWork(t *record.Task) int {
 	const lookup, bytesPerRow = 512, 16
 	if t == nil {
 		return lookup
@@ -247,7 +248,7 @@ type reader struct {
 	ctx      context.Context
 	index    *Index
 	data     *contents // for use inside of steps
-	token    *scheduler.Token
+	token    *record.Token
 	now      int64 // log time
 	shift    int64 // nanoseconds from log time to calendar time
 	indexing bool
@@ -256,7 +257,7 @@ type reader struct {
 	skipsTimers bool // the census may lack the tasks that wait for the time of their first attempt
 }
 
-func (x *Index) newReader(ctx context.Context, token *scheduler.Token, now int64) *reader {
+func (x *Index) newReader(ctx context.Context, token *record.Token, now int64) *reader {
 	r := &reader{ctx: ctx, index: x, token: token}
 	r.step(func(s *scheduler.State) { r.now, r.shift, r.indexing = max(now, s.Clock), s.Shift, !r.data.complete })
 	return r
@@ -278,7 +279,7 @@ func (r *reader) step(fn func(*scheduler.State)) {
 	})
 }
 
-func (r *reader) sees(x *scheduler.Scope) bool { return r.token == nil || r.token.Sees(*x) }
+func (r *reader) sees(x *record.Scope) bool { return r.token == nil || r.token.Sees(*x) }
 
 // eachInSteps calls fn for each element of a list of the index, which can change between steps.
 func eachInSteps[T any](r *reader, list *[]T, fn func(*T)) {

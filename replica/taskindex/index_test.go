@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-var inMail = scheduler.TaskOptions{Queue: "mail"}
+var inMail = record.TaskOptions{Queue: "mail"}
 
 func withWorker(t testing.TB) *indexedState {
-	f := newIndexedState(t, scheduler.NewestLevel)
+	f := newIndexedState(t, record.NewestLevel)
 	f.apply(workerUp("w", 1))
 	return f
 }
@@ -111,7 +111,7 @@ func TestManyCauses(t *testing.T) {
 	word := func(i int) string {
 		return strings.Map(func(r rune) rune { return r - '0' + 'a' }, fmt.Sprintf("%05d", i))
 	}
-	f.run("long", "error: "+strings.Repeat("x", scheduler.MaxCauseBytes)+" Needle", inMail)
+	f.run("long", "error: "+strings.Repeat("x", record.MaxCauseBytes)+" Needle", inMail)
 	for i := range maxCauses + 1 {
 		f.pass(time.Millisecond)
 		f.run(word(i), "error: "+word(i), inMail)
@@ -126,7 +126,7 @@ func TestManyCauses(t *testing.T) {
 	}
 	for i := range maxCauses {
 		if i%1000 != 0 {
-			f.apply(&scheduler.RemoveTask{ID: word(i)})
+			f.apply(&record.RemoveTask{ID: word(i)})
 		}
 	}
 	if d := f.index.data; len(d.table.blocks) != 1 || len(d.classes.byKey) != 22 {
@@ -135,15 +135,15 @@ func TestManyCauses(t *testing.T) {
 }
 
 func TestSharedCensus(t *testing.T) {
-	f := newIndexedState(t, scheduler.NewestLevel)
+	f := newIndexedState(t, record.NewestLevel)
 	const n = 3 * stepTasks
 	for i := range n {
-		f.apply(submit(fmt.Sprint(i), scheduler.TaskOptions{}))
+		f.apply(submit(fmt.Sprint(i), record.TaskOptions{}))
 	}
 	f.apply(submit("old", inMail), submit("cancelled", inMail))
 	queued := func() uint64 { return f.ask(overviewCall, nil).GetOverview().Tasks["queued"] }
 	queued()
-	f.apply(submit("new", inMail), submit("newer", inMail), &scheduler.Cancel{ID: "cancelled"})
+	f.apply(submit("new", inMail), submit("newer", inMail), &record.Cancel{ID: "cancelled"})
 	if ids, _ := f.searchAll(&api.SearchTasks{List: &api.ListTasks{Queue: "mail", State: "queued"}}, nil); !slices.Equal(ids, []string{"old", "new", "newer"}) {
 		t.Errorf("a search with an old census finds %v", ids)
 	}
@@ -158,10 +158,10 @@ func TestSharedCensus(t *testing.T) {
 
 func TestReasonsForWaiting(t *testing.T) {
 	f := withWorker(t)
-	f.apply(&scheduler.SetQueue{Name: "paused", Paused: new(true)}, &scheduler.SetQueue{Name: "mail", KeyConcurrency: new(uint32(1))},
-		submit("runs", scheduler.TaskOptions{Queue: "mail", Key: "k"}), submit("key", scheduler.TaskOptions{Queue: "mail", Key: "k"}),
-		submit("paused", scheduler.TaskOptions{Queue: "paused"}), submit("label", scheduler.TaskOptions{Needs: []string{"label:gpu=1"}}),
-		submit("after", scheduler.TaskOptions{Timing: scheduler.Timing{After: []string{"runs"}, AfterWhen: scheduler.AllSucceeded}}))
+	f.apply(&record.SetQueue{Name: "paused", Paused: new(true)}, &record.SetQueue{Name: "mail", KeyConcurrency: new(uint32(1))},
+		submit("runs", record.TaskOptions{Queue: "mail", Key: "k"}), submit("key", record.TaskOptions{Queue: "mail", Key: "k"}),
+		submit("paused", record.TaskOptions{Queue: "paused"}), submit("label", record.TaskOptions{Needs: []string{"label:gpu=1"}}),
+		submit("after", record.TaskOptions{Timing: record.Timing{After: []string{"runs"}, AfterWhen: record.AllSucceeded}}))
 	for i := 0; f.state.Queue("mail").Waiting == 1; i++ { // the worker gets some tasks in advance
 		f.apply(submit(fmt.Sprint(i), inMail))
 	}
@@ -184,10 +184,10 @@ func TestActivity(t *testing.T) {
 	f.run("removed", "error: x", inMail)
 	f.run("good", "", inMail)
 	f.pass(time.Duration(intervalTime))
-	f.apply(&scheduler.RemoveTask{ID: "removed"}, &scheduler.Submit{ID: "flaky", Kind: scheduler.Run, Namespace: "a", Retries: 1, Options: new(inMail)})
+	f.apply(&record.RemoveTask{ID: "removed"}, &record.Submit{ID: "flaky", Kind: record.Run, Namespace: "a", Retries: 1, Options: new(inMail)})
 	f.apply(f.report("flaky", "error: x"))
 	f.apply(f.report("flaky", ""))
-	for token, want := range map[*scheduler.Token]string{nil: "[0 1 1] [0 1 0] [0 0 1]", tokenFor("a", "*"): "[0 0 1] [0 0 0] [0 0 1]"} {
+	for token, want := range map[*record.Token]string{nil: "[0 1 1] [0 1 0] [0 0 1]", tokenFor("a", "*"): "[0 0 1] [0 0 0] [0 0 1]"} {
 		q := f.ask(overviewCall, token).GetOverview().Queues[1]
 		if got := fmt.Sprint(q.Succeeded[intervals-3:], q.Failed[intervals-3:], q.Retried[intervals-3:]); got != want {
 			t.Errorf("the series of %s end with %s, want %s", q.Name, got, want)
@@ -197,15 +197,15 @@ func TestActivity(t *testing.T) {
 
 func TestAttemptsOfTask(t *testing.T) {
 	f := withWorker(t)
-	f.apply(&scheduler.Submit{ID: "t", Kind: scheduler.Run, Retries: 1})
+	f.apply(&record.Submit{ID: "t", Kind: record.Run, Retries: 1})
 	f.pass(5 * time.Second)
 	failure := f.report("t", "error: x")
 	failure.Duration = int64(2 * time.Second)
 	f.apply(failure)
 	f.pass(time.Second)
-	f.apply(workerUp("v", 1), &scheduler.WorkerLost{Worker: "w", Incarnation: 1, Guess: true, Cause: "silence"})
+	f.apply(workerUp("v", 1), &record.WorkerLost{Worker: "w", Incarnation: 1, Guess: true, Cause: "silence"})
 	snooze := f.report("t", "")
-	snooze.Status = scheduler.Snoozed
+	snooze.Status = record.Snoozed
 	f.apply(snooze)
 	check := func(want ...string) {
 		t.Helper()
@@ -233,7 +233,7 @@ func TestSlowAttemptOutlivesQuickOnes(t *testing.T) {
 	for i := range RecentAttempts + 10 {
 		f.run(fmt.Sprint(i), "", inMail)
 	}
-	f.apply(submit("runs", scheduler.TaskOptions{}), submit("waits", scheduler.TaskOptions{}))
+	f.apply(submit("runs", record.TaskOptions{}), submit("waits", record.TaskOptions{}))
 	if l := f.attempts(&api.ListAttempts{Limit: 2}, nil); l.Spans[0].Task != "slow" || l.Spans[1].Task != "runs" || l.Omitted != RecentAttempts || l.Complete != f.now {
 		t.Errorf("%v", l)
 	}
@@ -263,7 +263,7 @@ func TestTaskEndsDuringASearch(t *testing.T) {
 
 func TestAttemptsOfTaskKeepTheNewest(t *testing.T) {
 	f := withWorker(t)
-	f.apply(&scheduler.Submit{ID: "t", Kind: scheduler.Run, Retries: 1})
+	f.apply(&record.Submit{ID: "t", Kind: record.Run, Retries: 1})
 	f.apply(f.report("t", "error: x"))
 	f.apply(f.report("t", ""))
 	if l := f.attempts(&api.ListAttempts{Task: "t", Limit: 1}, nil); l.Spans[0].Number != 2 || l.Omitted != 1 {

@@ -10,6 +10,7 @@ import (
 	"farm/internal/work/names"
 	"farm/internal/work/warning/waiting"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // liveJob describes the unfinished tasks of a job in a census.
@@ -31,9 +32,9 @@ type queuedGroup struct {
 // maxQueuedGroups is the number of groups of a job that are not stuck. A job can have a class for each task.
 const maxQueuedGroups = 16
 
-func (j *liveJob) add(t *scheduler.TaskRecord, c *class) {
+func (j *liveJob) add(t *record.Task, c *class) {
 	j.bytes += t.StoredBytes()
-	if t.State == scheduler.Running {
+	if t.State == record.Running {
 		j.running++
 		return
 	}
@@ -49,7 +50,7 @@ func (j *liveJob) add(t *scheduler.TaskRecord, c *class) {
 
 // Describe adds to jobs what only their tasks show: the stored bytes, the running tasks, the stragglers, and the reason why they wait.
 // token and now are as in Answer.
-func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *scheduler.Token, now int64) error {
+func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *record.Token, now int64) error {
 	r := x.newReader(ctx, token, now)
 	begins := map[string][]queuedGroup{}
 	typical := map[string]time.Duration{}
@@ -87,11 +88,11 @@ func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *scheduler.
 }
 
 // nameWorkAhead adds to the wait for a busy worker which work the job cannot pass. w can be nil.
-func nameWorkAhead(w *api.JobWait, s *scheduler.State, token *scheduler.Token) {
+func nameWorkAhead(w *api.JobWait, s *scheduler.State, token *record.Token) {
 	if w.GetCause() != string(waiting.Busy) || !s.IsLive(w.Task) {
 		return
 	}
-	if t := s.Task(w.Task); t.State == scheduler.Queued { // the census can be older than the state
+	if t := s.Task(w.Task); t.State == record.Queued { // the census can be older than the state
 		w.Text = cmp.Or(s.WaitReasons().OfTask(t, token, 0), w.Text)
 	}
 }
@@ -115,11 +116,11 @@ func recentRate(pace float64, running uint64, typical time.Duration) float64 {
 
 // queuedBegin returns a group for the task that begins the fold of a job, if the job waits for it. That task is not in the job.
 func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) []queuedGroup {
-	if j := s.Job(job); j == nil || j.Begin != scheduler.BeginLive {
+	if j := s.Job(job); j == nil || j.Begin != record.BeginLive {
 		return nil
 	}
 	t := s.Task(names.BeginID(job))
-	if t == nil || t.State != scheduler.Queued {
+	if t == nil || t.State != record.Queued {
 		return nil
 	}
 	return []queuedGroup{{&class{traits: traitsOf(t, reasons.Of(t))}, true, 1, t.ID}}

@@ -9,31 +9,32 @@ import (
 	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestWhyAJobWaits(t *testing.T) {
-	submit := func(needs ...string) scheduler.Command {
-		return &scheduler.Submit{ID: "j.0", Job: "j", Kind: scheduler.Run, Options: &scheduler.TaskOptions{Needs: needs}}
+	submit := func(needs ...string) record.Command {
+		return &record.Submit{ID: "j.0", Job: "j", Kind: record.Run, Options: &record.TaskOptions{Needs: needs}}
 	}
-	open, worker := &scheduler.OpenJob{ID: "j", Fold: "sum"}, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}
-	handlers := &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"handler:h"}}
+	open, worker := &record.OpenJob{ID: "j", Fold: "sum"}, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}
+	handlers := &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"handler:h"}}
 	for _, c := range []struct {
 		cause    string
 		fold     bool
-		commands []scheduler.Command
+		commands []record.Command
 	}{
-		{"input", false, []scheduler.Command{open}},
-		{"no-worker", false, []scheduler.Command{open, submit()}},
-		{"", false, []scheduler.Command{worker, open, submit()}},
-		{"label", false, []scheduler.Command{worker, open, submit("label:a=1")}},
-		{"level", false, []scheduler.Command{worker, open, submit("level:4")}},
-		{"draining", false, []scheduler.Command{worker, &scheduler.DrainWorker{Worker: "w", Drain: true}, open, submit()}},
-		{"disk", false, []scheduler.Command{open, submit(), &scheduler.SetFull{Reason: "n1"}}},
-		{"no-worker", true, []scheduler.Command{handlers, &scheduler.Submit{ID: "j.begin", Namespace: "sum", Kind: scheduler.Run}, open, submit("handler:h")}},
+		{"input", false, []record.Command{open}},
+		{"no-worker", false, []record.Command{open, submit()}},
+		{"", false, []record.Command{worker, open, submit()}},
+		{"label", false, []record.Command{worker, open, submit("label:a=1")}},
+		{"level", false, []record.Command{worker, open, submit("level:4")}},
+		{"draining", false, []record.Command{worker, &record.DrainWorker{Worker: "w", Drain: true}, open, submit()}},
+		{"disk", false, []record.Command{open, submit(), &record.SetFull{Reason: "n1"}}},
+		{"no-worker", true, []record.Command{handlers, &record.Submit{ID: "j.begin", Namespace: "sum", Kind: record.Run}, open, submit("handler:h")}},
 	} {
-		s := newIndexedState(t, scheduler.NewestLevel).state
+		s := newIndexedState(t, record.NewestLevel).state
 		for _, command := range c.commands {
-			if r := s.Step(command); r.Code != scheduler.OK {
+			if r := s.Step(command); r.Code != record.OK {
 				t.Fatalf("%s: %+v: %+v", c.cause, command, r)
 			}
 		}
@@ -47,13 +48,13 @@ func TestWhyAJobWaits(t *testing.T) {
 
 // 1,000 inputs take a millisecond each, and the next ones ten seconds each.
 func TestRateFollowsSlowerInputs(t *testing.T) {
-	f := newIndexedState(t, scheduler.NewestLevel)
-	f.apply(workerUp("w", 1), &scheduler.OpenJob{ID: "j"})
+	f := newIndexedState(t, record.NewestLevel)
+	f.apply(workerUp("w", 1), &record.OpenJob{ID: "j"})
 	next := 0
 	submit := func() string {
 		next++
 		id := fmt.Sprint("j.", next)
-		f.apply(&scheduler.Submit{ID: id, Job: "j", Kind: scheduler.Run, Inputs: 1})
+		f.apply(&record.Submit{ID: id, Job: "j", Kind: record.Run, Inputs: 1})
 		return id
 	}
 	running := submit()

@@ -11,6 +11,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Limits of the activity of a namespace.
@@ -20,11 +21,11 @@ const (
 )
 
 // appendConcerns appends the concernNames of a task. An object is often stuck because its message to another one has not arrived.
-func appendConcerns(names []name, t *scheduler.TaskRecord) []name {
+func appendConcerns(names []name, t *record.Task) []name {
 	if !t.State.Final() {
 		return appendName(names, concernName, t.SentFrom())
 	}
-	if t.State != scheduler.Failed || t.Answered() { // everyday answers would push the real failures out of the list
+	if t.State != record.Failed || t.Answered() { // everyday answers would push the real failures out of the list
 		return names
 	}
 	if t.Parent != "" || t.Method() != "" {
@@ -35,7 +36,7 @@ func appendConcerns(names []name, t *scheduler.TaskRecord) []name {
 
 func (r *reader) namespaceActivity(q *api.GetActivity) *api.Reply {
 	only, err := group.NewFilter(q.Namespace)
-	if err != nil || !scheduler.ValidName(q.Namespace) {
+	if err != nil || !record.ValidName(q.Namespace) {
 		return apiconv.Failure(api.Code_INVALID, "%.200q is not the name of a namespace", q.Namespace)
 	}
 	a := &api.Activity{Indexing: r.indexing}
@@ -43,8 +44,8 @@ func (r *reader) namespaceActivity(q *api.GetActivity) *api.Reply {
 		if d := s.DeploymentOf(q.Namespace); d != nil {
 			a.Deployment, a.DeploymentVersion = d.Pattern, d.Version
 		}
-		a.OpenRequests = kinds.RequestList(s.OpenRequests(q.Namespace, func(t *scheduler.TaskRecord) bool { return r.sees(new(t.Scope())) }))
-		timers := slices.DeleteFunc(s.Timers(q.Namespace), func(t *scheduler.TaskRecord) bool { return !r.sees(new(t.Scope())) })
+		a.OpenRequests = kinds.RequestList(s.OpenRequests(q.Namespace, func(t *record.Task) bool { return r.sees(new(t.Scope())) }))
+		timers := slices.DeleteFunc(s.Timers(q.Namespace), func(t *record.Task) bool { return !r.sees(new(t.Scope())) })
 		a.TimerCount = uint64(len(timers))
 		for _, t := range timers[:min(len(timers), activityRows)] {
 			v := apiconv.Task(t)
@@ -56,9 +57,9 @@ func (r *reader) namespaceActivity(q *api.GetActivity) *api.Reply {
 		concerned := []name{nameOf(concernName, q.Namespace)}
 		own := r.firstTasks(filter{namespaces: only, skipsTimers: true}, (*searcher).searchLive)
 		a.Unfinished = slices.Concat(own, r.firstTasks(filter{names: concerned}, (*searcher).searchLive))
-		a.Failed = r.firstTasks(filter{names: concerned, state: scheduler.Failed}, (*searcher).searchFinished)
+		a.Failed = r.firstTasks(filter{names: concerned, state: record.Failed}, (*searcher).searchFinished)
 		// Each move of a named timer cancels a task, and these would crowd out the calls.
-		a.Latest = r.firstTasks(filter{namespaces: only, otherThan: scheduler.Cancelled}, (*searcher).searchFinished)
+		a.Latest = r.firstTasks(filter{namespaces: only, otherThan: record.Cancelled}, (*searcher).searchFinished)
 		slices.SortFunc(a.Latest, func(x, y *api.Task) int { // the table orders the calls of one commit by their IDs
 			return cmp.Or(cmp.Compare(y.Finished, x.Finished), cmp.Compare(y.Order, x.Order))
 		})

@@ -11,28 +11,28 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/testutil/tier"
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // newBank returns a state in which acct-1 has declined a call, set a timer, and sent two messages of which one has failed.
 func newBank(t *testing.T) *indexedState {
 	program := []byte("program")
 	hash := chunk.HashOf(program)
-	executable := scheduler.Executable{Arch: "amd64", Content: chunk.Manifest{Size: uint64(len(program)), Chunks: []chunk.Hash{hash}}}
-	d := scheduler.Deployment{Pattern: "acct-*", Needs: []string{"kind:program"}, Attached: &scheduler.Attachments{Program: []scheduler.Executable{executable}}}
+	executable := record.Executable{Arch: "amd64", Content: chunk.Manifest{Size: uint64(len(program)), Chunks: []chunk.Hash{hash}}}
+	d := record.Deployment{Pattern: "acct-*", Needs: []string{"kind:program"}, Attached: &record.Attachments{Program: []record.Executable{executable}}}
 	d.Methods = []string{"A.Pay", "A.Take"}
-	call := func(id, namespace, method string, delay time.Duration) *scheduler.Submit {
-		return &scheduler.Submit{ID: id, Namespace: namespace, Kind: scheduler.Run, Body: kinds.WithCallFirst(nil, method), Delay: int64(delay),
-			Options: &scheduler.TaskOptions{Work: "program", Needs: d.Needs}}
+	call := func(id, namespace, method string, delay time.Duration) *record.Submit {
+		return &record.Submit{ID: id, Namespace: namespace, Kind: record.Run, Body: kinds.WithCallFirst(nil, method), Delay: int64(delay),
+			Options: &record.TaskOptions{Work: "program", Needs: d.Needs}}
 	}
-	f := newIndexedState(t, scheduler.NewestLevel)
-	f.apply(&scheduler.Upload{Hash: hash, Bytes: program}, &scheduler.Deploy{Deployment: d}, workerUp("w", 4, d.Needs...))
+	f := newIndexedState(t, record.NewestLevel)
+	f.apply(&record.Upload{Hash: hash, Bytes: program}, &record.Deploy{Deployment: d}, workerUp("w", 4, d.Needs...))
 	f.apply(call("declined", "acct-1", "A.Pay", 0))
 	f.apply(f.report("declined", "error: no money"))
 	f.apply(call("accepted", "acct-1", "A.Pay", 0))
 	c := f.report("accepted", "")
 	c.Duration = 7
-	c.Submits = []*scheduler.Submit{call("timer", "acct-1", "A.Pay", time.Hour), call("lost", "acct-2", "A.Take", 0), call("slow", "acct-3", "A.Take", 0)}
+	c.Submits = []*record.Submit{call("timer", "acct-1", "A.Pay", time.Hour), call("lost", "acct-2", "A.Take", 0), call("slow", "acct-3", "A.Take", 0)}
 	f.apply(c)
 	f.apply(f.report("lost", "error: closed"))
 	return f
@@ -40,7 +40,7 @@ func newBank(t *testing.T) *indexedState {
 
 func TestCancelledTimerIsNoLatestCall(t *testing.T) {
 	f := newBank(t)
-	f.apply(&scheduler.Cancel{ID: "timer"})
+	f.apply(&record.Cancel{ID: "timer"})
 	a := f.ask(&api.Call{Op: &api.Call_GetActivity{GetActivity: &api.GetActivity{Namespace: "acct-1"}}}, nil).GetActivity()
 	if len(a.Latest) != 2 || a.Latest[0].Id != "accepted" {
 		t.Errorf("the latest calls are %v, want accepted and declined", a.Latest)
@@ -49,7 +49,7 @@ func TestCancelledTimerIsNoLatestCall(t *testing.T) {
 
 func TestActivityOfAnObject(t *testing.T) {
 	f := newBank(t)
-	check := func(namespace string, token *scheduler.Token, want string) {
+	check := func(namespace string, token *record.Token, want string) {
 		t.Helper()
 		a := f.ask(&api.Call{Op: &api.Call_GetActivity{GetActivity: &api.GetActivity{Namespace: namespace}}}, token).GetActivity()
 		var ids [4][]string

@@ -11,6 +11,7 @@ import (
 	"farm/internal/work/warning/waiting"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // MaxGroups is the number of causes, and of reasons for waiting, in an overview.
@@ -18,7 +19,7 @@ const MaxGroups = 20
 
 // maxQueues is the number of queues in an overview. Queues with unfinished tasks or settings always
 // fit, but any number of others can have parked tasks.
-const maxQueues = 3 * scheduler.MaxQueues
+const maxQueues = 3 * record.MaxQueues
 
 // overviewer creates one overview.
 type overviewer struct {
@@ -35,7 +36,7 @@ func (r *reader) overview() *api.Overview {
 	var queues []*api.Queue
 	r.step(func(s *scheduler.State) { queues = apiconv.Queues(s, "") })
 	for _, q := range queues {
-		if r.token == nil || permanent(q) && r.token.CoversQueue(q.Name).Code == scheduler.OK {
+		if r.token == nil || permanent(q) && r.token.CoversQueue(q.Name).Code == record.OK {
 			o.queue(q.Name).Paused = q.Paused
 		}
 	}
@@ -73,7 +74,7 @@ func (o *overviewer) addLive(live *census) {
 		}
 		o.out.Tasks[c.state.String()] += c.tasks
 		q, oldest := o.queue(c.scope.Queue), live.oldest[id]
-		if c.state == scheduler.Running {
+		if c.state == record.Running {
 			q.Running += c.tasks
 			continue
 		}
@@ -153,7 +154,7 @@ func (o *overviewer) addFinished() {
 	var calls, awaited uint64
 	var withCaveat [caveats]uint64
 	o.eachVisible(func(c *class, tasks uint64) {
-		if c.handling != scheduler.Unhandled {
+		if c.handling != record.Unhandled {
 			return
 		}
 		if c.skipped {
@@ -173,7 +174,7 @@ func (o *overviewer) addFinished() {
 			awaited += tasks
 		}
 		o.out.Tasks[c.state.String()] += tasks
-		if c.state == scheduler.Failed {
+		if c.state == record.Failed {
 			o.queue(c.scope.Queue).Parked += tasks
 		}
 		if c.cause != "" {
@@ -188,7 +189,7 @@ func (o *overviewer) addFinished() {
 	if len(groups) == 0 {
 		return
 	}
-	failed := o.selectClasses(&filter{token: o.token, state: scheduler.Failed, onlyUnhandled: true})
+	failed := o.selectClasses(&filter{token: o.token, state: record.Failed, onlyUnhandled: true})
 	for _, g := range largest(groups) {
 		o.findNewest(g, failed)
 		if g.Task != "" { // its tasks can have gone meanwhile

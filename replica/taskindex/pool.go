@@ -4,7 +4,7 @@ import (
 	"math"
 	"strings"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // With a namespace for each order, each finished task would have a class of its own, which needs ten times the memory of a row.
@@ -37,7 +37,7 @@ func (x *traits) pool() (namespaces string) {
 }
 
 // unpooled returns the scope of a row in a pooled class.
-func unpooled(scope scheduler.Scope, namespaces []byte) scheduler.Scope {
+func unpooled(scope record.Scope, namespaces []byte) record.Scope {
 	names := strings.Split(string(namespaces), " ")
 	scope.Namespace, scope.Imports = names[0], names[1:]
 	return scope

@@ -7,15 +7,15 @@ import (
 	"slices"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Recount replaces the counts and keys in a status by those of the tasks that a token sees, and removes
 // the queues that exist only because of other tasks. If one is true, the status has a single queue that the
 // client has named. It stays, and gets its busiest keys.
-func (x *Index) Recount(ctx context.Context, v *api.Status, token *scheduler.Token, now int64, one bool) error {
+func (x *Index) Recount(ctx context.Context, v *api.Status, token *record.Token, now int64, one bool) error {
 	r := x.newReader(ctx, token, now)
-	var byState [scheduler.Cancelled + 1]uint64
+	var byState [record.Cancelled + 1]uint64
 	queues := map[string]*queueCount{}
 	for _, q := range v.Queues {
 		q.Waiting, q.Running, q.Delayed, q.Limited, q.Parked, q.Busiest = 0, 0, 0, 0, new(uint64), nil
@@ -43,8 +43,8 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *scheduler.Tok
 	if r.err == nil {
 		r.eachVisible(add)
 	}
-	v.Queued, v.Running = byState[scheduler.Queued], byState[scheduler.Running]
-	v.Succeeded, v.Failed, v.Cancelled = byState[scheduler.Succeeded], byState[scheduler.Failed], byState[scheduler.Cancelled]
+	v.Queued, v.Running = byState[record.Queued], byState[record.Running]
+	v.Succeeded, v.Failed, v.Cancelled = byState[record.Succeeded], byState[record.Failed], byState[record.Cancelled]
 	for _, q := range queues {
 		q.Keys = uint64(len(q.keys))
 		if one {
@@ -59,7 +59,7 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *scheduler.Tok
 
 // permanent reports whether a queue is listed even without tasks.
 func permanent(q *api.Queue) bool {
-	return q.Name == scheduler.DefaultQueue || q.Paused || max(q.Concurrency, q.KeyConcurrency, q.Rate.GetCount(), q.KeyRate.GetCount()) > 0
+	return q.Name == record.DefaultQueue || q.Paused || max(q.Concurrency, q.KeyConcurrency, q.Rate.GetCount(), q.KeyRate.GetCount()) > 0
 }
 
 // queueCount counts tasks in the description of a queue.
@@ -70,13 +70,13 @@ type queueCount struct {
 
 func (q *queueCount) addTasks(c *class, tasks uint64) {
 	switch {
-	case c.state == scheduler.Failed && !c.answered:
+	case c.state == record.Failed && !c.answered:
 		*q.Parked += tasks
-	case c.state == scheduler.Running:
+	case c.state == record.Running:
 		q.Running += tasks
 	case c.wait.Delayed:
 		q.Delayed += tasks
-	case c.state == scheduler.Queued:
+	case c.state == record.Queued:
 		q.Waiting += tasks
 		if c.wait.Limited {
 			q.Limited += tasks
@@ -89,7 +89,7 @@ func (q *queueCount) addKey(key string, c *class) {
 	if q.keys[key] == nil {
 		q.keys[key] = &api.QueueKey{Key: key}
 	}
-	if c.state == scheduler.Running {
+	if c.state == record.Running {
 		q.keys[key].Running++
 	} else if !c.wait.Delayed {
 		q.keys[key].Waiting++
@@ -99,5 +99,5 @@ func (q *queueCount) addKey(key string, c *class) {
 func (q *queueCount) busiest() []*api.QueueKey {
 	return slices.SortedFunc(maps.Values(q.keys), func(a, b *api.QueueKey) int {
 		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), cmp.Compare(a.Key, b.Key))
-	})[:min(len(q.keys), scheduler.MaxBusiest)]
+	})[:min(len(q.keys), record.MaxBusiest)]
 }

@@ -1,8 +1,6 @@
 package taskindex
 
-import (
-	"farm/scheduler"
-)
+import "farm/scheduler"
 
 // selection has the classes of finished tasks that can match a filter.
 type selection struct {

@@ -8,6 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A search returns one page of tasks for each request: first the unfinished tasks, and then the finished
@@ -81,7 +82,7 @@ func (q *searcher) fitsOnPage() bool {
 }
 
 // add lists or counts a task if its error matches. It matches the other conditions.
-func (q *searcher) add(s *scheduler.State, t *scheduler.TaskRecord) {
+func (q *searcher) add(s *scheduler.State, t *record.Task) {
 	if q.filter.readsErrors() {
 		q.list.Examined++
 		if !q.filter.hasError(t) {
@@ -133,7 +134,7 @@ func (q *searcher) visitFinished(s *scheduler.State, p place) (work int, more bo
 // census tells which tasks are worth a look.
 func (q *searcher) searchLive() {
 	switch {
-	case q.filter.state == scheduler.Running || q.request.Worker != "":
+	case q.filter.state == record.Running || q.request.Worker != "":
 		q.visitOrders(q.runningOrders())
 		return
 	case !q.needsTasks():
@@ -183,7 +184,7 @@ func (q *searcher) visitCensus(after uint64) uint64 {
 func (q *searcher) visitAfter(order uint64) (last uint64, more bool) {
 	q.step(func(s *scheduler.State) {
 		reasons := s.WaitReasons()
-		last, more = s.LiveFrom(order, stepTasks, func(t *scheduler.TaskRecord) bool { return q.visitLive(s, t, reasons) })
+		last, more = s.LiveFrom(order, stepTasks, func(t *record.Task) bool { return q.visitLive(s, t, reasons) })
 	})
 	return last, more && q.open()
 }
@@ -202,7 +203,7 @@ func (q *searcher) visitOrders(orders []uint64) {
 	}
 }
 
-func (q *searcher) visitLive(s *scheduler.State, t *scheduler.TaskRecord, reasons scheduler.WaitReasons) bool {
+func (q *searcher) visitLive(s *scheduler.State, t *record.Task, reasons scheduler.WaitReasons) bool {
 	if q.filter.hasLive(t, reasons) && q.fitsOnPage() {
 		q.add(s, t)
 		q.cursor.order = t.Order
@@ -212,7 +213,7 @@ func (q *searcher) visitLive(s *scheduler.State, t *scheduler.TaskRecord, reason
 
 // runningOrders returns the sorted Orders of the running tasks behind the cursor.
 func (q *searcher) runningOrders() (orders []uint64) {
-	q.eachWorker(q.request.Worker, func(_ *scheduler.Worker, assigned []*scheduler.TaskRecord) {
+	q.eachWorker(q.request.Worker, func(_ *record.Worker, assigned []*record.Task) {
 		for _, t := range assigned {
 			if t.Order > q.cursor.order {
 				orders = append(orders, t.Order)
@@ -224,7 +225,7 @@ func (q *searcher) runningOrders() (orders []uint64) {
 }
 
 // eachWorker calls fn for one worker, or for all if only is empty, with a step for each.
-func (r *reader) eachWorker(only string, fn func(w *scheduler.Worker, assigned []*scheduler.TaskRecord)) {
+func (r *reader) eachWorker(only string, fn func(w *record.Worker, assigned []*record.Task)) {
 	var ids []string
 	r.step(func(s *scheduler.State) {
 		for _, w := range s.Workers() {

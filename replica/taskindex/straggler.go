@@ -10,6 +10,7 @@ import (
 	"farm/internal/base/text"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A straggler is a running attempt that takes many times as long as its job's typical input. farm only names it.
@@ -27,8 +28,8 @@ const (
 
 // stragglers has the stragglers of a job in a census.
 type stragglers struct {
-	finished *scheduler.Tally // of all workers together; nil until an attempt is old enough
-	typical  int64            // see scheduler.Job.TypicalInput
+	finished *record.Tally // of all workers together; nil until an attempt is old enough
+	typical  int64         // see record.Job.TypicalInput
 	count    uint64
 	oldest   []straggler // the oldest first
 }
@@ -36,17 +37,17 @@ type stragglers struct {
 type straggler struct {
 	task, worker, node string
 	began              int64
-	scope              scheduler.Scope
+	scope              record.Scope
 }
 
 // add adds a running task if it is a straggler.
-func (l *stragglers) add(s *scheduler.State, t *scheduler.TaskRecord, now int64) {
+func (l *stragglers) add(s *scheduler.State, t *record.Task, now int64) {
 	age, inputs := now-t.Began(), t.InputSpan().Count
 	if age < leastStraggle || inputs == 0 {
 		return
 	}
 	if l.finished == nil {
-		l.finished = &scheduler.Tally{}
+		l.finished = &record.Tally{}
 		if j := s.Job(t.Job); j != nil {
 			*l.finished, l.typical = j.Tallies.Sum(), j.TypicalInput()
 		}
@@ -74,7 +75,7 @@ func (r *reader) stragglersOf(live *liveJob) (list []*api.Straggler) {
 	for _, x := range l.oldest {
 		r.step(func(s *scheduler.State) {
 			t := s.Task(x.task)
-			stillRuns := t != nil && t.State == scheduler.Running && t.Began() == x.began // a census can be old
+			stillRuns := t != nil && t.State == record.Running && t.Began() == x.began // a census can be old
 			if !stillRuns || !r.sees(&x.scope) {
 				return
 			}

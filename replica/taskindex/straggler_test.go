@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestStragglers(t *testing.T) {
@@ -31,22 +31,22 @@ func TestStragglers(t *testing.T) {
 		"nothing to compare with":  {0, 1, 1, 0, time.Hour, 0},
 		"more than a job can name": {5, 20, 1, time.Second, time.Hour, maxStragglers},
 	} {
-		f := newIndexedState(t, scheduler.NewestLevel)
-		f.apply(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 32}, &scheduler.OpenJob{ID: "j"})
+		f := newIndexedState(t, record.NewestLevel)
+		f.apply(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 32}, &record.OpenJob{ID: "j"})
 		submit := func(first, count uint64) string {
 			id := fmt.Sprint("j.", first)
 			body, err := proto.Marshal(&api.Work{First: first, Input: fmt.Appendf(nil, `"in%d"`, first)})
 			if err != nil {
 				t.Fatal(err)
 			}
-			f.apply(&scheduler.Submit{ID: id, Job: "j", Kind: scheduler.Run, Body: body, Inputs: count,
-				Options: &scheduler.TaskOptions{Span: scheduler.Span{First: first, Count: count}}})
+			f.apply(&record.Submit{ID: id, Job: "j", Kind: record.Run, Body: body, Inputs: count,
+				Options: &record.TaskOptions{Span: record.Span{First: first, Count: count}}})
 			return id
 		}
 		for i := range uint64(c.done) {
 			id := submit(i, 1)
 			f.now += int64(c.typical)
-			f.apply(&scheduler.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, InputsDone: 1, Duration: int64(c.typical)})
+			f.apply(&record.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, InputsDone: 1, Duration: int64(c.typical)})
 		}
 		for i := range uint64(c.running) {
 			submit(uint64(c.done)+i*c.inputs, c.inputs)
@@ -73,16 +73,16 @@ func TestStragglers(t *testing.T) {
 
 // One long input does not hide a straggler, and a job of handlers learns that it can ask for second attempts.
 func TestStragglerOfHandlers(t *testing.T) {
-	f := newIndexedState(t, scheduler.NewestLevel)
+	f := newIndexedState(t, record.NewestLevel)
 	needs := []string{"handler:h"}
-	f.apply(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: needs}, &scheduler.OpenJob{ID: "j"})
+	f.apply(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: needs}, &record.OpenJob{ID: "j"})
 	for i, took := range []time.Duration{time.Second, time.Hour, time.Second, 0} {
 		id := fmt.Sprint("j.", i)
-		f.apply(&scheduler.Submit{ID: id, Job: "j", Kind: scheduler.Run, Inputs: 1,
-			Options: &scheduler.TaskOptions{Needs: needs, Span: scheduler.Span{First: uint64(i), Count: 1}}})
+		f.apply(&record.Submit{ID: id, Job: "j", Kind: record.Run, Inputs: 1,
+			Options: &record.TaskOptions{Needs: needs, Span: record.Span{First: uint64(i), Count: 1}}})
 		if took > 0 {
 			f.pass(took)
-			f.apply(&scheduler.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, InputsDone: 1, Duration: int64(took)})
+			f.apply(&record.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, InputsDone: 1, Duration: int64(took)})
 		}
 	}
 	want := func(canSpeculate bool, failedOn string) {
@@ -97,9 +97,9 @@ func TestStragglerOfHandlers(t *testing.T) {
 		}
 	}
 	want(false, "")
-	f.apply(&scheduler.WorkerUp{Worker: "v", Incarnation: 1, Slots: 1, Has: needs})
+	f.apply(&record.WorkerUp{Worker: "v", Incarnation: 1, Slots: 1, Has: needs})
 	want(true, "")
-	f.apply(&scheduler.SpeculateJob{ID: "j", Mode: scheduler.SpeculateAlways}, &scheduler.Speculate{},
-		&scheduler.Complete{Task: "j.3", Attempt: 2, Worker: "v", Incarnation: 1, Status: scheduler.Failure})
+	f.apply(&record.SpeculateJob{ID: "j", Mode: record.SpeculateAlways}, &record.Speculate{},
+		&record.Complete{Task: "j.3", Attempt: 2, Worker: "v", Incarnation: 1, Status: record.Failure})
 	want(false, "v")
 }

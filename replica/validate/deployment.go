@@ -3,12 +3,12 @@ package validate
 import (
 	"cmp"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-func deploy(c *scheduler.Deploy) *Refusal {
+func deploy(c *record.Deploy) *Refusal {
 	d := &c.Deployment
-	err := cmp.Or(attachments(d.Attached), requirements(d.Requires, 0), capabilities("the deployment requires", d.Needs, scheduler.MaxNeeds))
+	err := cmp.Or(attachments(d.Attached), requirements(d.Requires, 0), capabilities("the deployment requires", d.Needs, record.MaxNeeds))
 	for i := range c.Others {
 		err = cmp.Or(err, deploy(&c.Others[i]))
 	}

@@ -12,11 +12,11 @@ import (
 	"farm/internal/work/names"
 	"farm/internal/work/resources"
 	"farm/internal/work/taskopts"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // child checks a task that the task parent submits.
-func child(parent string, c *scheduler.Submit, now Clock) *Refusal {
+func child(parent string, c *record.Submit, now Clock) *Refusal {
 	if root, _, _ := strings.Cut(parent, "/"); strings.HasPrefix(c.ID, root+"/") { // farm has derived the ID
 		return task(c, now)
 	}
@@ -24,36 +24,36 @@ func child(parent string, c *scheduler.Submit, now Clock) *Refusal {
 }
 
 // task checks a submission, except for its ID.
-func task(c *scheduler.Submit, now Clock) *Refusal {
+func task(c *record.Submit, now Clock) *Refusal {
 	switch {
 	case c.Timeout < 0:
 		return invalid("the timeout %v is negative: use a positive time, or 0 for the default", time.Duration(c.Timeout))
-	case c.Namespace == "" && c.Kind != scheduler.Run && c.Kind != scheduler.Commit:
+	case c.Namespace == "" && c.Kind != record.Run && c.Kind != record.Commit:
 		return name(names.Name, "namespace name", "")
 	}
 	return cmp.Or(
 		optionalName("namespace name", c.Namespace),
 		duration("delay", c.Delay, 0, int64(taskopts.MaxHorizon)),
-		count("number of retries", c.Retries, 0, scheduler.MaxRetries),
+		count("number of retries", c.Retries, 0, record.MaxRetries),
 		body("task", c.Body),
 		reference("job", c.Job),
 		options(c, now))
 }
 
 func body(noun string, b []byte) *Refusal {
-	if len(b) > scheduler.MaxBodyBytes {
-		return overLimit("the %s has %d bytes of code, inputs, arguments and files; the limit is %d", noun, len(b), scheduler.MaxBodyBytes)
+	if len(b) > record.MaxBodyBytes {
+		return overLimit("the %s has %d bytes of code, inputs, arguments and files; the limit is %d", noun, len(b), record.MaxBodyBytes)
 	}
 	return nil
 }
 
-func options(c *scheduler.Submit, now Clock) *Refusal {
+func options(c *record.Submit, now Clock) *Refusal {
 	o := c.Options
 	switch {
 	case o == nil:
 		return nil
-	case len(o.Key) > scheduler.MaxKeyBytes:
-		return overLimit("the key %s has %d bytes; the limit is %d", names.Quote(o.Key), len(o.Key), scheduler.MaxKeyBytes)
+	case len(o.Key) > record.MaxKeyBytes:
+		return overLimit("the key %s has %d bytes; the limit is %d", names.Quote(o.Key), len(o.Key), record.MaxKeyBytes)
 	case o.Unique != nil && c.Job != "":
 		return invalid("the task has the unique key %s, but a task of a job cannot have one: give the job an ID instead", names.Quote(o.Unique.Key))
 	}
@@ -66,11 +66,11 @@ func options(c *scheduler.Submit, now Clock) *Refusal {
 		uniqueKey(o.Unique),
 		times(&o.Timing, now),
 		dependencies(c.ID, &o.Timing),
-		capabilities("the task requires", o.Needs, scheduler.MaxNeeds),
+		capabilities("the task requires", o.Needs, record.MaxNeeds),
 		imports(c.Namespace, o.Sharing))
 }
 
-func kind(o *scheduler.TaskOptions) *Refusal {
+func kind(o *record.TaskOptions) *Refusal {
 	if o.Work == "" {
 		return nil
 	}
@@ -80,7 +80,7 @@ func kind(o *scheduler.TaskOptions) *Refusal {
 	return nil
 }
 
-func attachments(a *scheduler.Attachments) *Refusal {
+func attachments(a *record.Attachments) *Refusal {
 	if a == nil {
 		return nil
 	}
@@ -89,7 +89,7 @@ func attachments(a *scheduler.Attachments) *Refusal {
 		if !slices.Contains(kinds.Architectures, x.Arch) || i > 0 && a.Program[i-1].Arch >= x.Arch {
 			return invalid("the program is for the architecture %s: use amd64 and arm64, sorted, each once", names.Quote(x.Arch))
 		}
-		if r := attachedValue("the program has", &x.Content, scheduler.MaxAttachedBytes); r != nil {
+		if r := attachedValue("the program has", &x.Content, record.MaxAttachedBytes); r != nil {
 			return r
 		}
 	}
@@ -112,14 +112,14 @@ func attachedValue(subject string, m *chunk.Manifest, limit uint64) *Refusal {
 	return nil
 }
 
-func requirements(r *scheduler.Requirements, timeout int64) *Refusal {
+func requirements(r *record.Requirements, timeout int64) *Refusal {
 	if r == nil {
 		return nil
 	}
 	if timeout > 0 && r.Duration > timeout {
 		return invalid("the duration %v is longer than the timeout of %v: raise the timeout", time.Duration(r.Duration), time.Duration(timeout))
 	}
-	return cmp.Or(amounts("the task asks for", r.Amounts), duration("duration", r.Duration, 0, scheduler.MaxAhead))
+	return cmp.Or(amounts("the task asks for", r.Amounts), duration("duration", r.Duration, 0, record.MaxAhead))
 }
 
 func lossLimit(n int32) *Refusal {
@@ -136,26 +136,26 @@ func amounts(what string, a resources.Amounts) *Refusal {
 	return nil
 }
 
-func uniqueKey(u *scheduler.UniqueKey) *Refusal {
+func uniqueKey(u *record.UniqueKey) *Refusal {
 	switch {
 	case u == nil:
 		return nil
-	case u.Key == "" || len(u.Key) > scheduler.MaxKeyBytes:
-		return invalid("the unique key %s has %d bytes: use 1 to %d", names.Quote(u.Key), len(u.Key), scheduler.MaxKeyBytes)
-	case u.While == scheduler.WhilePeriod:
-		return duration("period of the unique key", u.Period, 1, scheduler.MaxUniqueFor)
-	case u.While != scheduler.WhileQueued && u.While != scheduler.WhileRunning || u.Period > 0:
+	case u.Key == "" || len(u.Key) > record.MaxKeyBytes:
+		return invalid("the unique key %s has %d bytes: use 1 to %d", names.Quote(u.Key), len(u.Key), record.MaxKeyBytes)
+	case u.While == record.WhilePeriod:
+		return duration("period of the unique key", u.Period, 1, record.MaxUniqueFor)
+	case u.While != record.WhileQueued && u.While != record.WhileRunning || u.Period > 0:
 		return invalid("the unique key %s needs exactly one scope: use queued, running or a period", names.Quote(u.Key))
 	}
 	return nil
 }
 
-func times(t *scheduler.Timing, now Clock) *Refusal {
+func times(t *record.Timing, now Clock) *Refusal {
 	return cmp.Or(
-		duration("backoff", t.Backoff, 0, scheduler.MaxBackoff),
-		duration("longest backoff", t.BackoffMax, t.Backoff, scheduler.MaxBackoff),
+		duration("backoff", t.Backoff, 0, record.MaxBackoff),
+		duration("longest backoff", t.BackoffMax, t.Backoff, record.MaxBackoff),
 		duration("deadline", t.Within, 0, int64(taskopts.MaxHorizon)),
-		duration("retention", cmp.Or(t.Keep, scheduler.MinKeep), scheduler.MinKeep, scheduler.MaxKeep),
+		duration("retention", cmp.Or(t.Keep, record.MinKeep), record.MinKeep, record.MaxKeep),
 		date("deadline", t.Deadline, now),
 		date("start time", t.At, now))
 }
@@ -172,12 +172,12 @@ func date(noun string, at int64, now Clock) *Refusal {
 	return nil
 }
 
-func dependencies(id string, t *scheduler.Timing) *Refusal {
+func dependencies(id string, t *record.Timing) *Refusal {
 	switch n := len(t.After); {
 	case n == 0 && t.AfterWhen != 0:
 		return invalid("the task has a condition for its dependencies, but depends on no task")
-	case n > scheduler.MaxAfter:
-		return overLimit("the task depends on %d tasks; the limit is %d: let one task wait for each group of up to %[2]d, and wait for those tasks", n, scheduler.MaxAfter)
+	case n > record.MaxAfter:
+		return overLimit("the task depends on %d tasks; the limit is %d: let one task wait for each group of up to %[2]d, and wait for those tasks", n, record.MaxAfter)
 	}
 	for i, other := range t.After {
 		switch {
@@ -204,8 +204,8 @@ func capabilities(subject string, list []string, most int) *Refusal {
 	}
 	for i, x := range list {
 		switch {
-		case x == "" || len(x) > scheduler.MaxNeedsBytes:
-			return invalid("%s %s, which has %d bytes: use 1 to %d", subject, names.Quote(x), len(x), scheduler.MaxNeedsBytes)
+		case x == "" || len(x) > record.MaxNeedsBytes:
+			return invalid("%s %s, which has %d bytes: use 1 to %d", subject, names.Quote(x), len(x), record.MaxNeedsBytes)
 		case i > 0 && list[i-1] >= x:
 			return invalid("%s %s after %s: sort the labels, and name each once", subject, names.Quote(x), names.Quote(list[i-1]))
 		}
@@ -213,12 +213,12 @@ func capabilities(subject string, list []string, most int) *Refusal {
 	return nil
 }
 
-func imports(home string, s *scheduler.Sharing) *Refusal {
+func imports(home string, s *record.Sharing) *Refusal {
 	if s == nil {
 		return nil
 	}
-	if len(s.Imports) > scheduler.MaxImports {
-		return overLimit("the task uses %d namespaces; the limit is %d", len(s.Imports), scheduler.MaxImports)
+	if len(s.Imports) > record.MaxImports {
+		return overLimit("the task uses %d namespaces; the limit is %d", len(s.Imports), record.MaxImports)
 	}
 	for _, x := range s.Imports {
 		if r := name(names.Name, "name of the imported namespace", x.Name); r != nil {

@@ -14,53 +14,53 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/names"
 	"farm/replica/internal/leases"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Refusal is the reason why a request cannot succeed.
 type Refusal struct {
-	Code    scheduler.Code // the code with which the scheduler would refuse the request
+	Code    record.Code // the code with which the scheduler would refuse the request
 	Message string
 }
 
 // Result returns the refusal as an answer of the scheduler.
-func (r *Refusal) Result() scheduler.Result { return scheduler.Result{Code: r.Code, Detail: r.Message} }
+func (r *Refusal) Result() record.Result { return record.Result{Code: r.Code, Detail: r.Message} }
 
 // Clock returns the calendar time in Unix nanoseconds. Only few requests need a call, so it may take a lock.
 type Clock func() int64
 
 // Command returns the first mistake in a command, or nil.
-func Command(c scheduler.Command, now Clock) *Refusal {
+func Command(c record.Command, now Clock) *Refusal {
 	switch c := c.(type) {
-	case *scheduler.As:
+	case *record.As:
 		return Command(c.Command, now)
-	case *scheduler.Submit:
+	case *record.Submit:
 		for _, timer := range c.Timers {
 			if r := task(timer.Task, now); r != nil {
 				return r
 			}
 		}
 		return cmp.Or(name(names.ID, "task ID", c.ID), task(c, now))
-	case *scheduler.OpenJob:
+	case *record.OpenJob:
 		return cmp.Or(name(names.ID, "job ID", c.ID), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached))
-	case *scheduler.OpenStep:
+	case *record.OpenStep:
 		if c.Task == nil {
 			return name(names.ID, "step ID", c.ID)
 		}
 		return cmp.Or(name(names.ID, "step ID", c.ID), task(c.Task, now))
-	case *scheduler.SetQueue:
+	case *record.SetQueue:
 		return queue(c)
-	case *scheduler.PutSchedule:
+	case *record.PutSchedule:
 		return schedule(c, now)
-	case *scheduler.Deploy:
+	case *record.Deploy:
 		return deploy(c)
-	case *scheduler.CreateToken:
+	case *record.CreateToken:
 		return token(c)
-	case *scheduler.WorkerUp:
+	case *record.WorkerUp:
 		return worker(c)
-	case *scheduler.ChangeSchedule:
-		if c.Change == scheduler.RunNow && names.Name.Valid(c.Name) {
-			return name(names.ID, "task ID", scheduler.RunID(c.Name, c.ID))
+	case *record.ChangeSchedule:
+		if c.Change == record.RunNow && names.Name.Valid(c.Name) {
+			return name(names.ID, "task ID", record.RunID(c.Name, c.ID))
 		}
 		return cmp.Or(reference("schedule", c.Name), reference("token", c.ID))
 	}
@@ -68,55 +68,55 @@ func Command(c scheduler.Command, now Clock) *Refusal {
 }
 
 // changeOfExisting continues Command with the commands that name an existing task, job, worker or token.
-func changeOfExisting(c scheduler.Command) *Refusal {
+func changeOfExisting(c record.Command) *Refusal {
 	switch c := c.(type) {
-	case *scheduler.Retry:
-		if len(c.Request) > scheduler.MaxIDBytes {
-			return invalid("the request ID %s has %d bytes; the limit is %d", names.Quote(c.Request), len(c.Request), scheduler.MaxIDBytes)
+	case *record.Retry:
+		if len(c.Request) > record.MaxIDBytes {
+			return invalid("the request ID %s has %d bytes; the limit is %d", names.Quote(c.Request), len(c.Request), record.MaxIDBytes)
 		}
 		return reference("task", c.ID)
-	case *scheduler.Hear:
+	case *record.Hear:
 		return reference("task", c.ID)
-	case *scheduler.Detach:
+	case *record.Detach:
 		return reference("task", c.ID)
-	case *scheduler.Cancel:
+	case *record.Cancel:
 		return reference("task", c.ID)
-	case *scheduler.PurgeTask:
+	case *record.PurgeTask:
 		return reference("task", c.ID)
-	case *scheduler.RemoveTask:
+	case *record.RemoveTask:
 		return reference("task", c.ID)
-	case *scheduler.ReceiveFiles:
-		if len(c.Journal) > scheduler.MaxIDBytes {
-			return invalid("the ID of the journal has %d bytes; the limit is %d", len(c.Journal), scheduler.MaxIDBytes)
+	case *record.ReceiveFiles:
+		if len(c.Journal) > record.MaxIDBytes {
+			return invalid("the ID of the journal has %d bytes; the limit is %d", len(c.Journal), record.MaxIDBytes)
 		}
 		return reference("loop", c.Loop)
-	case *scheduler.ChangeStep:
+	case *record.ChangeStep:
 		return reference("step", c.ID)
-	case *scheduler.SealJob:
+	case *record.SealJob:
 		return reference("job", c.ID)
-	case *scheduler.CancelJob:
+	case *record.CancelJob:
 		return reference("job", c.ID)
-	case *scheduler.RemoveJob:
+	case *record.RemoveJob:
 		return reference("job", c.ID)
-	case *scheduler.LimitJob:
-		return cmp.Or(count("concurrency", c.Concurrency, 0, scheduler.MaxJobConcurrency), reference("job", c.ID))
-	case *scheduler.SpeculateJob:
+	case *record.LimitJob:
+		return cmp.Or(count("concurrency", c.Concurrency, 0, record.MaxJobConcurrency), reference("job", c.ID))
+	case *record.SpeculateJob:
 		return reference("job", c.ID)
-	case *scheduler.AttendJob:
+	case *record.AttendJob:
 		return reference("job", c.ID)
-	case *scheduler.LimitFailures:
-		return cmp.Or(count("limit of failed inputs", c.StopAfter, 0, scheduler.MaxStopAfter), reference("job", c.ID))
-	case *scheduler.RaiseRetries:
-		return cmp.Or(count("number of retries", c.Retries, 0, scheduler.MaxRetries), reference("job", c.ID))
-	case *scheduler.OrderWorker:
+	case *record.LimitFailures:
+		return cmp.Or(count("limit of failed inputs", c.StopAfter, 0, record.MaxStopAfter), reference("job", c.ID))
+	case *record.RaiseRetries:
+		return cmp.Or(count("number of retries", c.Retries, 0, record.MaxRetries), reference("job", c.ID))
+	case *record.OrderWorker:
 		return reference("worker", c.Worker)
-	case *scheduler.DrainWorker:
+	case *record.DrainWorker:
 		return reference("worker", c.Worker)
-	case *scheduler.RemoveToken:
+	case *record.RemoveToken:
 		return reference("token", c.ID)
-	case *scheduler.HandOverToken:
+	case *record.HandOverToken:
 		return cmp.Or(reference("token", c.From), reference("token", c.To))
-	case *scheduler.RenewToken:
+	case *record.RenewToken:
 		return reference("token", c.ID)
 	}
 	return nil
@@ -124,16 +124,16 @@ func changeOfExisting(c scheduler.Command) *Refusal {
 
 // Reports returns the commands for a message of a worker. An attempt fails if it submits a task that
 // Command would refuse.
-func Reports(x *leases.Session, m *api.FromWorker, now Clock) ([]scheduler.Command, error) {
+func Reports(x *leases.Session, m *api.FromWorker, now Clock) ([]record.Command, error) {
 	cmds, err := x.Commands(m)
 	if err != nil {
 		return nil, err
 	}
 	refused := false
 	for i, report := range m.Completes { // their commands come first
-		c := cmds[i].(*scheduler.Complete)
+		c := cmds[i].(*record.Complete)
 		for n, s := range c.Submits {
-			if r := child(c.Task, s, now); r != nil && c.Status == scheduler.Success {
+			if r := child(c.Task, s, now); r != nil && c.Status == record.Success {
 				why := fmt.Errorf("submission %d, task %.200s: %s", n+1, s.ID, r.Message)
 				m.Completes[i], refused = leases.FailedReport(report, r.Code.String(), why), true
 				break
@@ -147,11 +147,11 @@ func Reports(x *leases.Session, m *api.FromWorker, now Clock) ([]scheduler.Comma
 }
 
 func invalid(format string, args ...any) *Refusal {
-	return &Refusal{scheduler.Invalid, fmt.Sprintf(format, args...)}
+	return &Refusal{record.Invalid, fmt.Sprintf(format, args...)}
 }
 
 func overLimit(format string, args ...any) *Refusal {
-	return &Refusal{scheduler.Limit, fmt.Sprintf(format, args...)}
+	return &Refusal{record.Limit, fmt.Sprintf(format, args...)}
 }
 
 func name(rule names.Rule, noun, s string) *Refusal {
@@ -174,7 +174,7 @@ const maxReference = 1 << 10
 // reference checks the name of an object that must exist.
 func reference(noun, id string) *Refusal {
 	if len(id) > maxReference {
-		return &Refusal{scheduler.NotFound, fmt.Sprintf("there is no %s %s: this name has %d bytes, and the limit is %d", noun, names.Quote(id), len(id), names.MaxBytes)}
+		return &Refusal{record.NotFound, fmt.Sprintf("there is no %s %s: this name has %d bytes, and the limit is %d", noun, names.Quote(id), len(id), names.MaxBytes)}
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/testutil/seeds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 type records map[string][]byte
@@ -64,7 +65,7 @@ func (g *generator) count(ordinary, most uint32) uint32 {
 }
 
 func (g *generator) date() int64 {
-	return field(g, func(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339) }, 0, -1, today+scheduler.MaxAhead, today+scheduler.MaxAhead+1)
+	return field(g, func(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339) }, 0, -1, today+record.MaxAhead, today+record.MaxAhead+1)
 }
 
 func (g *generator) list(prefix string, most uint32) (list []string) {
@@ -74,40 +75,40 @@ func (g *generator) list(prefix string, most uint32) (list []string) {
 	return list
 }
 
-func (g *generator) task() *scheduler.Submit {
-	o := &scheduler.TaskOptions{Queue: g.name("q"), Key: g.name("k"), Needs: g.list("label:k=", scheduler.MaxNeeds),
-		Unique:  &scheduler.UniqueKey{Key: g.name("u"), While: scheduler.WhilePeriod, Period: g.duration(1, 1, scheduler.MaxUniqueFor)},
-		Sharing: &scheduler.Sharing{Imports: []scheduler.Import{{Name: g.name("other")}}},
-		Timing: scheduler.Timing{Backoff: g.duration(5, 0, scheduler.MaxBackoff), BackoffMax: g.duration(scheduler.MaxBackoff, 5, scheduler.MaxBackoff),
-			Within: g.duration(0, 0, scheduler.MaxAhead), Keep: g.duration(0, scheduler.MinKeep, scheduler.MaxKeep)}}
-	return &scheduler.Submit{Kind: scheduler.Run, Namespace: g.name("home"), Body: make([]byte, g.count(1, scheduler.MaxBodyBytes)), Options: o,
-		Timeout: g.duration(0, 0, scheduler.MaxAhead), Delay: g.duration(0, 0, scheduler.MaxAhead), Retries: g.count(0, scheduler.MaxRetries)}
+func (g *generator) task() *record.Submit {
+	o := &record.TaskOptions{Queue: g.name("q"), Key: g.name("k"), Needs: g.list("label:k=", record.MaxNeeds),
+		Unique:  &record.UniqueKey{Key: g.name("u"), While: record.WhilePeriod, Period: g.duration(1, 1, record.MaxUniqueFor)},
+		Sharing: &record.Sharing{Imports: []record.Import{{Name: g.name("other")}}},
+		Timing: record.Timing{Backoff: g.duration(5, 0, record.MaxBackoff), BackoffMax: g.duration(record.MaxBackoff, 5, record.MaxBackoff),
+			Within: g.duration(0, 0, record.MaxAhead), Keep: g.duration(0, record.MinKeep, record.MaxKeep)}}
+	return &record.Submit{Kind: record.Run, Namespace: g.name("home"), Body: make([]byte, g.count(1, record.MaxBodyBytes)), Options: o,
+		Timeout: g.duration(0, 0, record.MaxAhead), Delay: g.duration(0, 0, record.MaxAhead), Retries: g.count(0, record.MaxRetries)}
 }
 
-func (g *generator) command() scheduler.Command {
+func (g *generator) command() record.Command {
 	switch g.IntN(6) {
 	case 0:
 		c := g.task()
 		o := c.Options
-		c.ID, o.At, o.Deadline, o.After = g.name("t"), g.date(), g.date(), g.list("t", scheduler.MaxAfter)
+		c.ID, o.At, o.Deadline, o.After = g.name("t"), g.date(), g.date(), g.list("t", record.MaxAfter)
 		if o.After != nil {
-			o.AfterWhen = scheduler.AllFinished
+			o.AfterWhen = record.AllFinished
 		}
 		return c
 	case 1:
-		return &scheduler.PutSchedule{Name: g.name("s"), Spec: g.name("@daily"), Zone: g.name("UTC"), CatchUp: scheduler.CatchUpNone, Next: today, Task: g.task()}
+		return &record.PutSchedule{Name: g.name("s"), Spec: g.name("@daily"), Zone: g.name("UTC"), CatchUp: record.CatchUpNone, Next: today, Task: g.task()}
 	case 2:
-		return &scheduler.OpenJob{ID: g.name("j"), Fold: g.name("f"), Body: make([]byte, g.count(1, scheduler.MaxBodyBytes))}
+		return &record.OpenJob{ID: g.name("j"), Fold: g.name("f"), Body: make([]byte, g.count(1, record.MaxBodyBytes))}
 	case 3:
 		period := []time.Duration{time.Millisecond, time.Second, time.Hour}[g.IntN(3)]
-		return &scheduler.SetQueue{Name: g.name("q"), Concurrency: new(g.count(1, scheduler.MaxLive)), KeyConcurrency: new(g.count(1, scheduler.MaxLive)),
-			Rate: &scheduler.Rate{Count: g.count(1, scheduler.MaxRateCount), Burst: g.count(1, scheduler.MaxRateCount),
-				Period: g.duration(int64(period), int64(time.Millisecond), scheduler.MaxRatePeriod)}}
+		return &record.SetQueue{Name: g.name("q"), Concurrency: new(g.count(1, record.MaxLive)), KeyConcurrency: new(g.count(1, record.MaxLive)),
+			Rate: &record.Rate{Count: g.count(1, record.MaxRateCount), Burst: g.count(1, record.MaxRateCount),
+				Period: g.duration(int64(period), int64(time.Millisecond), record.MaxRatePeriod)}}
 	case 4:
-		return &scheduler.WorkerUp{Worker: g.name("w"), Incarnation: 1, Slots: g.count(1, scheduler.MaxSlots), Has: g.list("handler:", scheduler.MaxHas)}
+		return &record.WorkerUp{Worker: g.name("w"), Incarnation: 1, Slots: g.count(1, record.MaxSlots), Has: g.list("handler:", record.MaxHas)}
 	}
-	return &scheduler.CreateToken{Lifetime: g.duration(0, 0, scheduler.MaxTokenLifetime), Grant: scheduler.Grant{Name: g.name("ann"), Key: scheduler.Fingerprint{3},
-		Role: scheduler.Role(g.name("run")), Queues: []string{g.name("*")}, Handlers: g.list("h", scheduler.MaxPatterns)}}
+	return &record.CreateToken{Lifetime: g.duration(0, 0, record.MaxTokenLifetime), Grant: record.Grant{Name: g.name("ann"), Key: record.Fingerprint{3},
+		Role: record.Role(g.name("run")), Queues: []string{g.name("*")}, Handlers: g.list("h", record.MaxPatterns)}}
 }
 
 // Command refuses exactly the commands that the scheduler finds invalid, with the same code, and its
@@ -120,15 +121,15 @@ func TestAgreesWithScheduler(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Advance(today)
-		s.Step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
-		s.Step(&scheduler.Secure{Stage: scheduler.StageSecured, Members: []scheduler.Member{{Node: "n", Key: scheduler.Fingerprint{1}}},
-			Authority: scheduler.Authority{PrivateKey: []byte{1}}, Admin: scheduler.Fingerprint{2}})
+		s.Step(&record.RaiseLevel{Level: record.NewestLevel})
+		s.Step(&record.Secure{Stage: record.StageSecured, Members: []record.Member{{Node: "n", Key: record.Fingerprint{1}}},
+			Authority: record.Authority{PrivateKey: []byte{1}}, Admin: record.Fingerprint{2}})
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 		g.left = g.IntN(20)
 		c := g.command()
 		got, want := Command(c, s.Today), s.Step(c)
 		switch {
-		case got == nil && (want.Code == scheduler.OK || want.Code == scheduler.NotFound): // NotFound: a dependency
+		case got == nil && (want.Code == record.OK || want.Code == record.NotFound): // NotFound: a dependency
 			continue
 		case got == nil || got.Code != want.Code:
 			t.Fatalf("seed %d: %T with %s: %v, but the scheduler answers %v", seed, c, g.text, got, want)

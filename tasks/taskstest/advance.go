@@ -6,6 +6,7 @@ import (
 
 	"farm/replica/memnode"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks/internal/timeskip"
 )
 
@@ -80,7 +81,7 @@ func localWorkers(s *scheduler.State) (list []timeskip.Worker) {
 	return list
 }
 
-func localWorker(w *scheduler.Worker) timeskip.Worker {
+func localWorker(w *record.Worker) timeskip.Worker {
 	return timeskip.Find(timeskip.ID{Name: w.ID, Incarnation: w.Incarnation})
 }
 

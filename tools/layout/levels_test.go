@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -23,23 +24,21 @@ func levelsIn(t *testing.T, file string) map[string]int {
 }
 
 func TestClientsKnowTheLevelsOfTheScheduler(t *testing.T) {
-	rules, known := levelsIn(t, "scheduler/level.go"), levelsIn(t, "internal/api/levels.go")
+	rules, known := levelsIn(t, "scheduler/record/state.go"), levelsIn(t, "internal/api/levels.go")
 	for _, name := range []string{"FloorLevel", "NewestLevel"} {
 		if want := rules[name]; want == 0 || known[name] != want {
-			t.Errorf("api.%s is %d, but scheduler.%[1]s is %[3]d", name, known[name], want)
+			t.Errorf("api.%s is %d, but record.%[1]s is %[3]d", name, known[name], want)
 		}
 	}
 }
 
 // Every farm that serves has the rules up to the floor. Only the replay of a log meets lower levels.
 func TestOnlyTheReplayAsksForClosedRules(t *testing.T) {
-	rules := levelsIn(t, "scheduler/level.go")
-	floor := rules["FloorLevel"]
-	delete(rules, "FirstLevel")
-	delete(rules, "FloorLevel")
-	nameOfScheduler := regexp.MustCompile(`\bscheduler\.(\w+)`)
+	rules := levelsIn(t, "scheduler/since/since.go")
+	floor := levelsIn(t, "scheduler/record/state.go")["FloorLevel"]
+	nameOfRule := regexp.MustCompile(`\bsince\.(\w+)`)
 	for pkg, uses := range load(t) {
-		if uses.code[module+"/scheduler"] == "" || pkg == "fsm" {
+		if uses.code[module+"/scheduler/since"] == "" || pkg == "fsm" || strings.HasPrefix(pkg, "scheduler") {
 			continue
 		}
 		files, _ := filepath.Glob(filepath.Join(moduleRoot(t), pkg, "*.go")) // the pattern is valid
@@ -48,7 +47,7 @@ func TestOnlyTheReplayAsksForClosedRules(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, match := range nameOfScheduler.FindAllStringSubmatch(string(source), -1) {
+			for _, match := range nameOfRule.FindAllStringSubmatch(string(source), -1) {
 				if level, isRule := rules[match[1]]; isRule && level <= floor {
 					t.Errorf("%s asks for %s, which each farm has from level %d on", file, match[0], level)
 				}

@@ -14,7 +14,7 @@
 // attempts never run at the same time. It writes its number there, so that an earlier attempt cannot start after a later one.
 //
 // Each task gets a need that only its job has. Every worker counts as satisfying it until it ends an attempt as
-// Elsewhere (scheduler/worker_folder.go); internal/worker/internal/command/here.go compares folder and mark before each attempt.
+// Elsewhere (scheduler/internal/workers/cooldown.go); internal/worker/internal/command/here.go compares folder and mark before each attempt.
 // A command that starts a local farm holds the jobs of earlier commands, and the nodes admit workers only after that
 // (localfarm/gate.go).
 package here

@@ -12,7 +12,7 @@ import (
 	"farm/fsm"
 	"farm/internal/chunk"
 	"farm/internal/testutil/faketime"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // testKept replaces keptBytes in these tests, and a leader then holds testHeld.
@@ -52,9 +52,9 @@ func newMachineCluster(t *testing.T, n int, kind string, space func() (free, res
 func (m *member) machine() *fsm.Machine { return m.config.FSM.(*fsm.Machine) }
 
 // upload returns a command that stores a chunk. If it is repeated, the state does not grow.
-func upload(size int, content byte) *scheduler.Upload {
+func upload(size int, content byte) *record.Upload {
 	b := bytes.Repeat([]byte{content}, size)
-	return &scheduler.Upload{Hash: chunk.HashOf(b), Bytes: b}
+	return &record.Upload{Hash: chunk.HashOf(b), Bytes: b}
 }
 
 // write adds entries of a size to the log, and then lets the leader flush its state and cut its log.

@@ -11,7 +11,7 @@ import (
 	"farm/fsm"
 	"farm/internal/chunk"
 	"farm/internal/testutil/faketime"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // scriptedLeader sends the messages of a leader to one follower.
@@ -36,7 +36,7 @@ func (l *scriptedLeader) lead(keep, last uint64) {
 	l.term++
 	l.log = slices.Clone(l.log[:keep])
 	for i := keep + 1; i <= last; i++ {
-		data := fsm.EncodeEntry(int64(i), []scheduler.Command{upload(int(i), byte(l.term))})
+		data := fsm.EncodeEntry(int64(i), []record.Command{upload(int(i), byte(l.term))})
 		l.log = append(l.log, &raft.Log{Index: i, Term: l.term, Data: data})
 	}
 }

@@ -31,7 +31,7 @@
 //
 // # Elsewhere
 //
-// Package values chooses between the log and a file, and scheduler/blob_chunkfiles.go has the sizes and the fence. A
+// Package values chooses between the log and a file, and scheduler/internal/blobs/chunks.go has the sizes and the fence. A
 // snapshot has no files, and a backup has them after its snapshot (fsm/backupchunks.go). The nodes of a local farm link
 // each other's files (siblings.go), and localfarm/tidy.go raises the fence before they stop, so that they can remove
 // unused files. Clients and workers of a local farm write and read the files themselves (local.go).

@@ -18,6 +18,7 @@ import (
 	"farm/replica/internal/peers"
 	"farm/replica/internal/raftstore"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -156,7 +157,7 @@ func (k *Keeper) endUploads(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for k.hasUploadsToEnd() && ctx.Err() == nil {
-		if !k.store.Leads() || k.store.Commit(ctx, &scheduler.EndUploads{}) != nil {
+		if !k.store.Leads() || k.store.Commit(ctx, &record.EndUploads{}) != nil {
 			background.Sleep(ctx, pause)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/peers"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A member is complete if it has all chunks of the state. A chunk that every answering member lacks does not count, because
@@ -78,7 +78,7 @@ func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []consensu
 	if err := k.store.Barrier(ctx); err != nil {
 		return err
 	}
-	if err := k.store.Commit(ctx, &scheduler.FenceUploads{Below: k.store.FSM.Applied() + 1}); err != nil {
+	if err := k.store.Commit(ctx, &record.FenceUploads{Below: k.store.FSM.Applied() + 1}); err != nil {
 		return err
 	}
 	list, needed := nodes()

@@ -6,7 +6,7 @@ import (
 	"farm/internal/base/disk/datafolder"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The nodes of a local or embedded farm are siblings: their data folders are in one folder, and have their IDs as names. They
@@ -20,7 +20,7 @@ func (k *Keeper) inLocalFarm() bool { return datafolder.OfLocalFarm(k.farmFolder
 // sibling returns the chunks of another node, or nil if that is no sibling of this one.
 func (k *Keeper) sibling(id string) *chunkdir.Dir {
 	data := filepath.Join(k.farmFolder(), id)
-	if !scheduler.ValidName(id) || !k.inLocalFarm() || !datafolder.OfNode(data) {
+	if !record.ValidName(id) || !k.inLocalFarm() || !datafolder.OfNode(data) {
 		return nil
 	}
 	return chunkdir.In(data)

@@ -12,6 +12,7 @@ import (
 	"farm/internal/chunk"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -145,7 +146,7 @@ func (k *Keeper) raiseFence(ctx context.Context, ticket uint64) error {
 		if fence := k.fence(); fence > ticket || fence >= below {
 			return nil
 		}
-		if err := k.store.Commit(ctx, &scheduler.FenceUploads{Below: below}); err != nil {
+		if err := k.store.Commit(ctx, &record.FenceUploads{Below: below}); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"farm/internal/base/failpoint"
 	"farm/replica/internal/leases"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The leader paces the checkpoints of all workers, so that they leave space in the log for results.
@@ -58,7 +59,7 @@ func (x *session) handleCheckpoints(requests []*api.CheckpointRequest) error {
 		}
 		failpoint.Here("checkpoint.before-propose")
 		number := q.Number
-		err := x.sender.Propose(x.d.life.Ctx, scheduler.WithToken(x.token, c), func(r scheduler.Result, err error) {
+		err := x.sender.Propose(x.d.life.Ctx, record.WithToken(x.token, c), func(r record.Result, err error) {
 			x.endIfFailed(err)
 			if err == nil {
 				failpoint.Here("checkpoint.before-answer")
@@ -73,7 +74,7 @@ func (x *session) handleCheckpoints(requests []*api.CheckpointRequest) error {
 }
 
 // admitCheckpoint returns the reply to a request, or the command to propose.
-func (x *session) admitCheckpoint(q *api.CheckpointRequest) (reply *api.CheckpointReply, c *scheduler.SaveCheckpoint) {
+func (x *session) admitCheckpoint(q *api.CheckpointRequest) (reply *api.CheckpointReply, c *record.SaveCheckpoint) {
 	d := x.d
 	now := d.store.Clock.LogTime()
 	d.store.FSM.View(func(s *scheduler.State) { reply, c = x.Checkpoint(s, q, now) })

@@ -8,6 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/internal/leases"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A busy leader hears its workers late. It must not count that as their silence, because each lost
@@ -37,7 +38,7 @@ func (c *leaseClock) tick(now time.Time) (suspended bool) {
 
 // checkLeases returns commands that report workers as silent, lost or back. A check examines
 // every worker, so checks slow down like heartbeats.
-func (d *Dispatcher) checkLeases(c *leaseClock) (out []scheduler.Command) {
+func (d *Dispatcher) checkLeases(c *leaseClock) (out []record.Command) {
 	runtime.Gosched() // waits behind the goroutines that have messages of workers
 	d.store.FSM.View(func(s *scheduler.State) {
 		d.mu.Lock()

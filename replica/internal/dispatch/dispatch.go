@@ -21,6 +21,7 @@ import (
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Times after which a worker counts as lost. See the constants of the same names in package replica.
@@ -72,7 +73,7 @@ type Dispatcher struct {
 
 // Tracer names the spans of attempts. *monitor.Tracer implements it.
 type Tracer interface {
-	RunSpan(*scheduler.State, *scheduler.TaskRecord) string
+	RunSpan(*scheduler.State, *record.Task) string
 }
 
 // New returns the dispatcher of a node. tracer can be nil, and a heartbeat of 0 means the default.
@@ -120,7 +121,7 @@ func (d *Dispatcher) Applied(a store.Applied) {
 	d.nextSchedule.Store(a.State.NextSchedule())
 	d.full.Store(a.State.Full() != "")
 	for i, c := range a.Commands {
-		if _, report := scheduler.WithoutToken(c).(*scheduler.Complete); report && a.Results[i].Code == scheduler.Stale {
+		if _, report := record.WithoutToken(c).(*record.Complete); report && a.Results[i].Code == record.Stale {
 			d.refused.Add(1)
 		}
 	}
@@ -132,7 +133,7 @@ func (d *Dispatcher) LateWork() (refused, withdrawn uint64) {
 }
 
 // SendEffects sends workers the instructions that follow from the effects of a log entry.
-func (d *Dispatcher) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
+func (d *Dispatcher) SendEffects(s *scheduler.State, effects []record.Effect) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.roster.SendEffects(s, effects)
@@ -180,7 +181,7 @@ func (d *Dispatcher) run(ctx context.Context) {
 			continue
 		}
 		if at := d.nextDeadline.Load(); at != 0 && at <= d.store.Clock.LogTime() && !ticking.Swap(true) {
-			d.store.Propose(&scheduler.Tick{}, func(scheduler.Result, error) { ticking.Store(false) })
+			d.store.Propose(&record.Tick{}, func(record.Result, error) { ticking.Store(false) })
 		}
 		if !d.full.Load() { // the schedules catch up later
 			d.runSchedules(d.store.Clock.CalendarTime())
@@ -211,7 +212,7 @@ func (d *Dispatcher) Attached() map[string]leases.Connection {
 }
 
 // WorkerView describes a worker and its connection.
-func WorkerView(s *scheduler.State, w *scheduler.Worker, a leases.Connection) *api.WorkerInfo {
+func WorkerView(s *scheduler.State, w *record.Worker, a leases.Connection) *api.WorkerInfo {
 	v := apiconv.Worker(w, a.Up, a.Isolation)
 	if w.Drain { // each draft needs one more attempt at least, and a client waits for the last one
 		v.Assigned = max(v.Assigned, uint32(s.UnstoredDrafts(w)))

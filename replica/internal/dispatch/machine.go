@@ -9,7 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/replica/internal/logtypes"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxWorkerLevel limits the feature level that a worker can state, and with it the number of its capabilities.
@@ -23,11 +23,11 @@ func (d *Dispatcher) acceptMachine(h *api.Hello, token string) error {
 	}
 	if h.Level == 0 || h.Level > maxWorkerLevel {
 		return status.Errorf(codes.PermissionDenied, `a worker for cells must support a feature level from %d to %d, but this one states %d: start it with "farm worker"`,
-			scheduler.FloorLevel, maxWorkerLevel, h.Level)
+			record.FloorLevel, maxWorkerLevel, h.Level)
 	}
-	if h.Level < scheduler.FloorLevel { // each release has the number of its level
+	if h.Level < record.FloorLevel { // each release has the number of its level
 		return status.Errorf(codes.PermissionDenied, "worker %s runs release 0.%d, but this farm needs 0.%d or later: upgrade farm on that machine",
-			h.Worker, h.Level, scheduler.FloorLevel)
+			h.Worker, h.Level, record.FloorLevel)
 	}
 	if slices.ContainsFunc(d.store.Log.Servers(), func(s logtypes.Server) bool { return s.ID == h.Worker }) { // the state of an open farm has no members
 		return status.Errorf(codes.PermissionDenied, "the name %s belongs to a node: choose another name", h.Worker)

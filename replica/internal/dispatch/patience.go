@@ -14,7 +14,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // reviewWorkers proposes that workers are silent, lost or back, and the progress of sprints. If a proposal
@@ -23,9 +23,9 @@ func (d *Dispatcher) reviewWorkers(c *leaseClock) {
 	commands := d.checkLeases(c)
 	for _, command := range commands {
 		switch c := command.(type) {
-		case *scheduler.WorkerLost:
+		case *record.WorkerLost:
 			d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
-		case *scheduler.WorkerSilent:
+		case *record.WorkerSilent:
 			d.log.Info("waiting for a silent worker", "worker", c.Worker, "incarnation", c.Incarnation, "attempts", len(c.Awaited))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"farm/replica/internal/leases"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxShortage is the greatest length of api.Complete.Shortage in the log, in bytes.
@@ -28,7 +29,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	c = x.checkMessages(c)
 	x.d.warnIfSlow(c)
 	if c.Undraftable { // a node of the last release could not read such a command
-		x.d.store.FSM.View(func(s *scheduler.State) { c.Undraftable = s.Level > scheduler.FloorLevel })
+		x.d.store.FSM.View(func(s *scheduler.State) { c.Undraftable = s.Level > record.FloorLevel })
 	}
 	if c.Access == nil {
 		return c, nil
@@ -79,9 +80,9 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 
 // checkConfinement returns an error if a subtask has tried to read a namespace that the worker of an ancestor rules out. Step
 // would refuse the report too, but the task would keep the kind of its own error.
-func (x *session) checkConfinement(s *scheduler.State, t *scheduler.TaskRecord, a *api.Access) error {
+func (x *session) checkConfinement(s *scheduler.State, t *record.Task, a *api.Access) error {
 	for _, read := range a.GetReads() {
-		if r := s.PermitsSubtask(t, x.token, read.Namespace); r.Code != scheduler.OK {
+		if r := s.PermitsSubtask(t, x.token, read.Namespace); r.Code != record.OK {
 			return errors.New(r.Detail)
 		}
 	}
@@ -94,13 +95,13 @@ func (x *session) proposeBundle(c *api.Complete) error {
 	if len(c.Bundle) == 0 || len(c.Bundle) > transfer.CarriedBytes || c.Files == nil || x.HasHandlers() {
 		return nil
 	}
-	upload := &scheduler.Upload{Owner: x.Worker(), Hash: chunk.HashOf(c.Bundle), Bytes: c.Bundle}
+	upload := &record.Upload{Owner: x.Worker(), Hash: chunk.HashOf(c.Bundle), Bytes: c.Bundle}
 	wanted := false
 	x.d.store.FSM.View(func(s *scheduler.State) { wanted = x.mayUpload(s) && s.Needed(upload.Hash) })
 	if !wanted {
 		return nil
 	}
-	return x.sender.Propose(x.d.life.Ctx, upload, func(_ scheduler.Result, err error) { x.endIfFailed(err) })
+	return x.sender.Propose(x.d.life.Ctx, upload, func(_ record.Result, err error) { x.endIfFailed(err) })
 }
 
 // mayUpload reports whether the worker has a task, and its token is still valid.
@@ -113,11 +114,11 @@ func (x *session) mayUpload(s *scheduler.State) bool {
 		return true
 	}
 	_, r := s.ValidToken(x.token)
-	return r.Code == scheduler.OK && w.By == x.token
+	return r.Code == record.OK && w.By == x.token
 }
 
 // traceChildren lets the tasks that an attempt submits continue its trace.
-func (d *Dispatcher) traceChildren(s *scheduler.State, c *scheduler.Complete) {
+func (d *Dispatcher) traceChildren(s *scheduler.State, c *record.Complete) {
 	if d.tracer == nil {
 		return
 	}

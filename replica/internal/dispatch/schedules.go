@@ -6,6 +6,7 @@ import (
 
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // runSchedules fires the schedules that are due. now is the calendar time. It does nothing
@@ -33,13 +34,13 @@ func (d *Dispatcher) RunDue(ctx context.Context) error {
 	case deadline == 0 || deadline > now:
 		return nil
 	}
-	return d.store.Commit(ctx, &scheduler.Tick{})
+	return d.store.Commit(ctx, &record.Tick{})
 }
 
 // rewindSchedules corrects the next times of schedules after the calendar was set back. While
 // the calendar was ahead, these times may have moved far into the future.
 func (d *Dispatcher) rewindSchedules(now int64) {
-	var list []scheduler.Schedule
+	var list []record.Schedule
 	d.store.FSM.View(func(s *scheduler.State) {
 		for _, x := range s.Schedules() {
 			if !x.Paused {
@@ -53,7 +54,7 @@ func (d *Dispatcher) rewindSchedules(now int64) {
 			continue
 		}
 		d.proposedSchedules.Add(1)
-		d.store.Propose(c, func(_ scheduler.Result, err error) {
+		d.store.Propose(c, func(_ record.Result, err error) {
 			if err != nil {
 				d.calendarMoved.Store(true)
 			}
@@ -68,7 +69,7 @@ const roomPause = time.Second
 // fireDue proposes the due times of each schedule.
 func (d *Dispatcher) fireDue(now int64) {
 	pausing := d.store.Clock.LogTime() < d.lackedRoom.Load()+int64(roomPause)
-	var due []scheduler.Schedule
+	var due []record.Schedule
 	var level uint64
 	d.store.FSM.View(func(s *scheduler.State) {
 		level = s.Level
@@ -86,11 +87,11 @@ func (d *Dispatcher) fireDue(now int64) {
 			continue
 		}
 		d.proposedSchedules.Add(1)
-		d.store.Propose(c, func(r scheduler.Result, err error) {
+		d.store.Propose(c, func(r record.Result, err error) {
 			defer d.proposedSchedules.Add(-1)
 			if r.Full { // the schedule shows the problem
 				d.lackedRoom.Store(d.store.Clock.LogTime())
-			} else if err == nil && r.Code != scheduler.OK {
+			} else if err == nil && r.Code != record.OK {
 				d.log.Warn("a schedule was not fired", "schedule", c.Name, "reason", r.Detail)
 			}
 		})
@@ -98,7 +99,7 @@ func (d *Dispatcher) fireDue(now int64) {
 }
 
 // logUnreadable logs that this build cannot read a schedule, once for each revision.
-func (d *Dispatcher) logUnreadable(x *scheduler.Schedule, err error) {
+func (d *Dispatcher) logUnreadable(x *record.Schedule, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.loggedRevisions == nil {

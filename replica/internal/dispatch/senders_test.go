@@ -18,6 +18,7 @@ import (
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // slowFarm has a fixed state, and a log that needs a second for each answer.
@@ -32,9 +33,9 @@ func (f slowFarm) BeginView() (*scheduler.State, uint64) { return f.state, 0 }
 func (f slowFarm) EndView()                              {}
 
 func (f slowFarm) ProposeWeighted(b []byte, _ int, done func(logtypes.Result, error)) error {
-	c, err := scheduler.DecodeCommand(wire.NewReader(b))
+	c, err := record.DecodeCommand(wire.NewReader(b))
 	f.proposed <- fmt.Sprintf("%T", c)[len("*scheduler."):]
-	time.AfterFunc(time.Second, func() { done(&scheduler.Result{Code: scheduler.OK}, nil) })
+	time.AfterFunc(time.Second, func() { done(&record.Result{Code: record.OK}, nil) })
 	return err
 }
 
@@ -66,7 +67,7 @@ func TestNothingOfAWorkerPassesItsQueuedReports(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.Step(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+			s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 			farm, log := slowFarm{state: s, proposed: make(chan string, 2000)}, slog.New(slog.DiscardHandler)
 			st := &store.Store{Log: farm, FSM: store.State{Machine: farm}}
 			d := New(st, security.NewGuard(security.EmptyKeyring(), st, nil, log), nil, nil, nil, 0, background.NewGroup(), log)

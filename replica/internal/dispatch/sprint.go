@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/api"
 	"farm/replica/internal/background"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -29,13 +29,13 @@ func (x *session) receivePieces(pieces []*api.WavePiece, now time.Time) error {
 }
 
 // proposeForRoster proposes commands of the roster, and gives it their outcomes.
-func (d *Dispatcher) proposeForRoster(commands []scheduler.Command) {
+func (d *Dispatcher) proposeForRoster(commands []record.Command) {
 	for _, command := range commands {
-		d.store.Propose(command, func(_ scheduler.Result, err error) {
-			var next []scheduler.Command
+		d.store.Propose(command, func(_ record.Result, err error) {
+			var next []record.Command
 			d.mu.Lock()
 			d.roster.Reviewed(command, err)
-			if _, isOfSprint := command.(*scheduler.AdvanceSprint); isOfSprint && err == nil {
+			if _, isOfSprint := command.(*record.AdvanceSprint); isOfSprint && err == nil {
 				next = d.roster.SprintCommands()
 			}
 			d.mu.Unlock()

@@ -28,6 +28,7 @@ import (
 	"farm/replica/internal/streams"
 	"farm/replica/validate"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // helloTimeout is the longest wait for the first message of a worker, whose machine may be overloaded.
@@ -108,7 +109,7 @@ func receiveHello(ctx context.Context, g streams.Worker) (*api.Hello, error) {
 // admitWorker adds the worker to the state. If the leader still has a session with an older
 // incarnation of the worker, admitWorker first reports that incarnation as lost.
 func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
-	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Host: h.Host}
+	up := &record.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Host: h.Host}
 	up.Offer = apiconv.Offer(h, d.store.Clock.LogTime())
 	up.Held = leases.Held(h)
 	if denied := d.guard.CheckWorker(ctx, token, up); denied != nil { // it must not end the session of another worker
@@ -123,17 +124,17 @@ func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 			return status.Error(codes.Unavailable, err.Error())
 		}
 	}
-	r, err := d.store.ProposeWait(ctx, scheduler.WithToken(token, up))
+	r, err := d.store.ProposeWait(ctx, record.WithToken(token, up))
 	switch {
 	case err != nil:
 		return status.Error(codes.Unavailable, err.Error())
-	case r.Code == scheduler.Denied:
+	case r.Code == record.Denied:
 		return security.DeniedError(r)
-	case r.Code == scheduler.Conflict:
+	case r.Code == record.Conflict:
 		return leaderstream.StopError(h.Worker)
-	case r.Code == scheduler.Stale:
+	case r.Code == record.Stale:
 		return status.Error(codes.Aborted, r.Detail)
-	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
+	case r.Code != record.OK && r.Code != record.Duplicate:
 		return status.Error(codes.InvalidArgument, r.Detail)
 	}
 	return nil
@@ -187,9 +188,9 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		return err
 	}
 	for i, cmd := range cmds {
-		done := func(_ scheduler.Result, err error) { x.endIfFailed(err) }
-		if c, ok := cmd.(*scheduler.Complete); ok {
-			done = func(r scheduler.Result, err error) { x.handleRefusal(c, r, err) }
+		done := func(_ record.Result, err error) { x.endIfFailed(err) }
+		if c, ok := cmd.(*record.Complete); ok {
+			done = func(r record.Result, err error) { x.handleRefusal(c, r, err) }
 			if len(c.Submits) > 0 {
 				d.values.AddWritingCalls(c.Submits...)
 				d.store.FSM.View(func(s *scheduler.State) {
@@ -206,7 +207,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 			if apiconv.MayDivide(c) {
 				d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 			}
-			cmd = scheduler.WithToken(x.token, c)
+			cmd = record.WithToken(x.token, c)
 			if err := x.proposeBundle(m.Completes[i]); err != nil { // the commands of the reports come first
 				return err
 			}
@@ -215,8 +216,8 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		// While the sender waits, the node reads no further messages of this worker. Errors
 		// end the stream, and the worker repeats its report on the next one.
 		err := x.sender.Propose(d.life.Ctx, cmd, done)
-		if c, ok := cmds[i].(*scheduler.Complete); ok && errors.Is(err, logtypes.ErrTooLarge) {
-			err = x.sender.Propose(d.life.Ctx, scheduler.WithToken(x.token, d.oversizedReport(c)), done)
+		if c, ok := cmds[i].(*record.Complete); ok && errors.Is(err, logtypes.ErrTooLarge) {
+			err = x.sender.Propose(d.life.Ctx, record.WithToken(x.token, d.oversizedReport(c)), done)
 		}
 		if err != nil {
 			return err
@@ -266,16 +267,16 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 // The report of a sprint has the messages of many calls, each of which may have kept its limits. So the
 // task does not fail, and the loop only loses its stretch. Complete.Oversized makes the loop repeat
 // these rounds as tasks, without a sprint.
-func (d *Dispatcher) oversizedReport(c *scheduler.Complete) *scheduler.Complete {
-	status := scheduler.Permanent
+func (d *Dispatcher) oversizedReport(c *record.Complete) *record.Complete {
+	status := record.Permanent
 	d.store.FSM.View(func(s *scheduler.State) {
 		if s.IsLive(c.Task) && s.DraftOf(s.Task(c.Task)).ReportsSprint != 0 {
-			status = scheduler.DraftLost
+			status = record.DraftLost
 		}
 	})
 	task := c.Task[:min(len(c.Task), store.MaxEntry/2)] // no task has such a long ID, so the report is stale
-	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
-		Status: status, Oversized: status == scheduler.DraftLost, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
+	return &record.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
+		Status: status, Oversized: status == record.DraftLost, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
 }
 
 // endIfFailed ends the stream if a command of the worker may not have reached the log, so that the
@@ -288,9 +289,9 @@ func (x *session) endIfFailed(err error) {
 }
 
 // handleRefusal tells the worker if its report was refused.
-func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err error) {
+func (x *session) handleRefusal(c *record.Complete, r record.Result, err error) {
 	x.endIfFailed(err)
-	if err == nil && r.Code == scheduler.Missing {
+	if err == nil && r.Code == record.Missing {
 		if !r.Passing {
 			x.d.log.Info("chunks of a report are missing", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
 		}
@@ -299,7 +300,7 @@ func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err e
 		x.RequestChunks(c)
 		return
 	}
-	if err != nil || r.Code != scheduler.Stale {
+	if err != nil || r.Code != record.Stale {
 		return
 	}
 	x.d.log.Info("refused the report of a superseded attempt", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
@@ -310,7 +311,7 @@ func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err e
 
 // endPreviousSession ends the worker's previous session. If that session belonged to an older
 // incarnation, endPreviousSession returns the command that reports the incarnation as lost.
-func (d *Dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
+func (d *Dispatcher) endPreviousSession(h *api.Hello) *record.WorkerLost {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.roster.EndPreviousSession(h)
@@ -352,7 +353,7 @@ func (x *session) receiveMessages(g streams.Worker) error {
 			x.endIfFailed(x.sender.Flush(g.Context()))
 		}
 		if returned && errors.Is(err, io.EOF) {
-			_, err := x.d.store.ProposeWait(g.Context(), &scheduler.Tick{})
+			_, err := x.d.store.ProposeWait(g.Context(), &record.Tick{})
 			x.endIfFailed(err)
 		}
 		if err != nil {

@@ -5,9 +5,10 @@ import (
 	"time"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-// noRecords is a scheduler.Records that keeps nothing.
+// noRecords is a record.Records that keeps nothing.
 type noRecords struct{}
 
 func (noRecords) Get(string) []byte                             { return nil }
@@ -21,24 +22,24 @@ func TestOutputOfRevokedSecondAttempt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	apply := func(at time.Duration, commands ...scheduler.Command) {
+	apply := func(at time.Duration, commands ...record.Command) {
 		s.Advance(int64(at))
 		for _, c := range commands {
-			if r := s.Step(c); r.Code != scheduler.OK {
+			if r := s.Step(c); r.Code != record.OK {
 				t.Fatalf("%+v: %+v", c, r)
 			}
 		}
 	}
-	apply(time.Second, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, &scheduler.OpenJob{ID: "j"},
-		&scheduler.SpeculateJob{ID: "j", Mode: scheduler.SpeculateAlways},
-		&scheduler.WorkerUp{Worker: "a", Incarnation: 1, Slots: 2},
-		&scheduler.Submit{ID: "quick", Job: "j", Kind: scheduler.Run}, &scheduler.Submit{ID: "slow", Job: "j", Kind: scheduler.Run})
-	apply(2*time.Second, &scheduler.Complete{Task: "quick", Attempt: 1, Worker: "a", Incarnation: 1, Status: scheduler.Success})
-	apply(time.Minute, &scheduler.WorkerUp{Worker: "b", Incarnation: 1, Slots: 1}, &scheduler.Speculate{})
+	apply(time.Second, &record.RaiseLevel{Level: record.NewestLevel}, &record.OpenJob{ID: "j"},
+		&record.SpeculateJob{ID: "j", Mode: record.SpeculateAlways},
+		&record.WorkerUp{Worker: "a", Incarnation: 1, Slots: 2},
+		&record.Submit{ID: "quick", Job: "j", Kind: record.Run}, &record.Submit{ID: "slow", Job: "j", Kind: record.Run})
+	apply(2*time.Second, &record.Complete{Task: "quick", Attempt: 1, Worker: "a", Incarnation: 1, Status: record.Success})
+	apply(time.Minute, &record.WorkerUp{Worker: "b", Incarnation: 1, Slots: 1}, &record.Speculate{})
 	if s.Task("slow").SecondAttempt() == nil {
 		t.Fatal("the task has no second attempt")
 	}
-	apply(time.Minute, &scheduler.SpeculateJob{ID: "j", Mode: scheduler.SpeculateNever})
+	apply(time.Minute, &record.SpeculateJob{ID: "j", Mode: record.SpeculateNever})
 	if first, second := isSecondAttempt(s, "slow", 1), isSecondAttempt(s, "slow", 2); first || !second {
 		t.Errorf("the output of attempt 1 is dropped: %v; that of attempt 2: %v", first, second)
 	}

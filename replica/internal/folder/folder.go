@@ -10,7 +10,7 @@ import (
 	"farm/internal/base/disk"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/security"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 var (
@@ -65,7 +65,7 @@ func (f *Folder) Save() error { return writeIdentity(identityPath(f.Dir), f.iden
 
 // BeginStart saves a new pending start.
 func (f *Folder) BeginStart() error {
-	f.Starts.Pending = scheduler.Start{Number: f.Starts.Recorded.Number + 1, Mark: randomHex(startMark)}
+	f.Starts.Pending = record.Start{Number: f.Starts.Recorded.Number + 1, Mark: randomHex(startMark)}
 	return f.Save()
 }
 
@@ -107,7 +107,7 @@ func Check(dir, id, logStore string) (secured bool, err error) {
 		idErr = fmt.Errorf("%w: %s is the folder of node %s, not %s", ErrNodeID, dir, me.ID, id)
 	}
 	_, trust, keyErr := security.ReadKeys(dir)
-	secured = keyErr == nil && trust.Stage != scheduler.StageOpen
+	secured = keyErr == nil && trust.Stage != record.StageOpen
 	return secured, errors.Join(idErr, keyErr, consensus.CheckLogStore(filepath.Join(dir, "raft"), logStore))
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/base/disk"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // identity is the content of node.json in the data folder.
@@ -25,8 +25,8 @@ type identity struct {
 
 // Starts holds the newest starts of the node. See starts.go in package membership.
 type Starts struct {
-	Recorded scheduler.Start `json:"recorded"`
-	Pending  scheduler.Start `json:"pending,omitzero"` // start that the state may not have recorded yet
+	Recorded record.Start `json:"recorded"`
+	Pending  record.Start `json:"pending,omitzero"` // start that the state may not have recorded yet
 }
 
 const (
@@ -47,7 +47,7 @@ func readIdentity(dir string) (me identity, err error) {
 	if err != nil {
 		return me, err
 	}
-	if err := json.Unmarshal(b, &me); err != nil || !scheduler.ValidName(me.ID) {
+	if err := json.Unmarshal(b, &me); err != nil || !record.ValidName(me.ID) {
 		return me, fmt.Errorf("%s is damaged: it should contain {\"format\":1,\"id\":\"…\"}", path)
 	}
 	if me.Format > identityFormat {
@@ -73,7 +73,7 @@ func readUsedIdentity(dir string) (identity, error) {
 
 // Outdated reports whether the node has started from another copy of the folder, given its newest
 // start in the replicated state.
-func (s Starts) Outdated(newest scheduler.Start) bool {
+func (s Starts) Outdated(newest record.Start) bool {
 	known := max(s.Recorded.Number, s.Pending.Number)
 	isOwn := newest == s.Recorded || newest == s.Pending
 	return newest.Number > known || (newest.Number == known && !isOwn)

@@ -17,6 +17,7 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Restoration has the fields of replica.RestoreConfig, with valid values.
@@ -59,8 +60,8 @@ func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader, skipped *skip
 	if err != nil {
 		return err
 	}
-	farm := &scheduler.Refounding{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
-		Paused: c.Paused, Skip: skipped.skip, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
+	farm := &record.Refounding{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
+		Paused: c.Paused, Skip: skipped.skip, Member: record.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
 	if c.Secret != nil {
 		if knowsSecret(m, c.Secret) {
 			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, errs.ErrConfig)
@@ -80,7 +81,7 @@ func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader, skipped *skip
 func knowsSecret(m *fsm.Machine, secret *credential.Token) (known bool) {
 	m.View(func(s *scheduler.State) {
 		a := security.AuthorityOf(s.Trust())
-		first, _ := s.ValidToken(scheduler.TokenID(scheduler.FirstToken, secret.Secret.Fingerprint()))
+		first, _ := s.ValidToken(record.TokenID(record.FirstToken, secret.Secret.Fingerprint()))
 		known = first != nil || a != nil && slices.Contains(a.Fingerprints(), secret.Authority)
 	})
 	return known

@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/base/cron"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // skippedRuns describes the runs of schedules that a restore skips. farm cannot know whether the
@@ -14,7 +14,7 @@ import (
 type skippedRuns struct{ lines []string }
 
 // skip is Refounding.Skip, which a restore calls only for the schedules that are due.
-func (r *skippedRuns) skip(x *scheduler.Schedule, after int64) (next int64, runs uint64, err error) {
+func (r *skippedRuns) skip(x *record.Schedule, after int64) (next int64, runs uint64, err error) {
 	next, runs, err = apiconv.SkipSchedule(x, after)
 	number := fmt.Sprintf("%d runs", runs)
 	switch runs {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestSkippedRunsAreCounted(t *testing.T) {
@@ -22,7 +22,7 @@ func TestSkippedRunsAreCounted(t *testing.T) {
 	} {
 		var r skippedRuns
 		now := first.Add(c.gap).UnixNano()
-		next, _, err := r.skip(&scheduler.Schedule{Name: "meter", Spec: c.spec, Zone: "UTC", Next: first.UnixNano()}, now)
+		next, _, err := r.skip(&record.Schedule{Name: "meter", Spec: c.spec, Zone: "UTC", Next: first.UnixNano()}, now)
 		if err != nil || next <= now || len(r.lines) != 1 || !strings.Contains(r.lines[0], c.want) {
 			t.Errorf("%+v: got %q, %d and %v", c, r.lines, next, err)
 		}

@@ -7,12 +7,14 @@ import (
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // permitDefaultFiles lets an attempt keep its created files by default. The worker knows the room for them, so that it
 // never fills the disks with an upload that the farm would refuse.
-func (x *Session) permitDefaultFiles(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
-	if s.Level < scheduler.DefaultFiles || !kinds.Of(a.Kind, "").Has(kinds.KeptFiles) {
+func (x *Session) permitDefaultFiles(s *scheduler.State, t *record.Task, a *api.Assign) {
+	if s.Level < since.DefaultFiles || !kinds.Of(a.Kind, "").Has(kinds.KeptFiles) {
 		return
 	}
 	a.DefaultFileRoom = max(s.FileSpace().DefaultRoom(x.defaultSpace.Load()), 1)
@@ -21,4 +23,4 @@ func (x *Session) permitDefaultFiles(s *scheduler.State, t *scheduler.TaskRecord
 	}
 }
 
-var knowsDefaultFiles = kinds.LevelCapability(scheduler.DefaultFiles)
+var knowsDefaultFiles = kinds.LevelCapability(since.DefaultFiles)

@@ -8,13 +8,14 @@ import (
 	"farm/internal/command/argv"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // unreadableWork is no valid message, so every worker lets its attempt fail.
 const unreadableWork = "\xff"
 
 // addFoldInputs gives the assignment of a fold task its work and the results that it folds.
-func addFoldInputs(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
+func addFoldInputs(s *scheduler.State, t *record.Task, a *api.Assign) {
 	a.Fold, a.Work = true, apiconv.FoldWork(s, t)
 	own, _ := apiconv.Work(t) // the worker reports unreadable work
 	var o api.Outcome

@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/resources"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // forgetLink records the namespaces that a worker must forget.
@@ -29,11 +29,11 @@ func (l *forgetLink) Push(i *api.Instruction) {
 // The holder drops its copy of a removed namespace, even if it has got that copy from an earlier leader.
 func TestHolderForgetsAfterANewLeader(t *testing.T) {
 	l := newLeader(t)
-	l.step(&scheduler.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1})
-	l.step(&scheduler.Submit{ID: "t", Namespace: "n", Kind: scheduler.Run})
-	l.step(&scheduler.Complete{Task: "t", Attempt: 1, Worker: "holder", Incarnation: 1, Epoch: 1, Status: scheduler.Success,
-		Delta: scheduler.Delta{Put: []scheduler.Item{{Key: "k"}}}})
-	l.step(&scheduler.WorkerUp{Worker: "other", Incarnation: 1, Slots: 1})
+	l.step(&record.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1})
+	l.step(&record.Submit{ID: "t", Namespace: "n", Kind: record.Run})
+	l.step(&record.Complete{Task: "t", Attempt: 1, Worker: "holder", Incarnation: 1, Epoch: 1, Status: record.Success,
+		Delta: record.Delta{Put: []record.Item{{Key: "k"}}}})
+	l.step(&record.WorkerUp{Worker: "other", Incarnation: 1, Slots: 1})
 
 	l.r.Lead(true, l.now)
 	links := map[string]*forgetLink{"holder": {}, "other": {}}
@@ -42,7 +42,7 @@ func TestHolderForgetsAfterANewLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l.step(&scheduler.Submit{ID: "drop", Namespace: "n", Kind: scheduler.Drop})
+	l.step(&record.Submit{ID: "drop", Namespace: "n", Kind: record.Drop})
 	l.wantList("the holder forgets", links["holder"].forgotten, "n")
 	l.wantList("the other worker forgets", links["other"].forgotten)
 }
@@ -51,7 +51,7 @@ func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
 	l := newLeader(t)
 	links, sessions := map[string]*forgetLink{"a": {}, "b": {}}, map[string]*Session{}
 	for _, worker := range []string{"a", "b"} {
-		l.step(&scheduler.WorkerUp{Worker: worker, Incarnation: 1, Slots: 1, Has: []string{worker}})
+		l.step(&record.WorkerUp{Worker: worker, Incarnation: 1, Slots: 1, Has: []string{worker}})
 		x, err := l.r.Open(l.s, &api.Hello{Worker: worker, Incarnation: 1}, links[worker], l.now)
 		if err != nil {
 			t.Fatal(err)
@@ -59,10 +59,10 @@ func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
 		sessions[worker] = x
 	}
 	runOn := func(id, worker string) {
-		l.step(&scheduler.Submit{ID: id, Namespace: "n", Kind: scheduler.Run, Options: &scheduler.TaskOptions{Needs: []string{worker}}})
+		l.step(&record.Submit{ID: id, Namespace: "n", Kind: record.Run, Options: &record.TaskOptions{Needs: []string{worker}}})
 		n := l.s.Namespace("n")
-		l.step(&scheduler.Complete{Task: id, Attempt: 1, Worker: worker, Incarnation: 1, Epoch: n.Epoch, BaseVersion: n.Version, Status: scheduler.Success,
-			Delta: scheduler.Delta{Put: []scheduler.Item{{Key: id, Value: make([]byte, resources.CostlyMoveBytes/2)}}}})
+		l.step(&record.Complete{Task: id, Attempt: 1, Worker: worker, Incarnation: 1, Epoch: n.Epoch, BaseVersion: n.Version, Status: record.Success,
+			Delta: record.Delta{Put: []record.Item{{Key: id, Value: make([]byte, resources.CostlyMoveBytes/2)}}}})
 	}
 	pass := func(d time.Duration) {
 		l.now = l.now.Add(d)
@@ -85,11 +85,11 @@ func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
 
 func TestOnlyTheHolderOfAnOpenStretchKeepsAnIdleDraft(t *testing.T) {
 	l := newLeader(t)
-	l.step(&scheduler.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})
-	l.step(&scheduler.OpenStep{ID: "l", Group: []string{"n"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &scheduler.Submit{Kind: scheduler.Run}})
+	l.step(&record.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})
+	l.step(&record.OpenStep{ID: "l", Group: []string{"n"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &record.Submit{Kind: record.Run}})
 	first := l.s.Head("n")
-	l.step(&scheduler.Complete{Task: first.ID, Attempt: 1, Worker: "holder", Incarnation: 1, Epoch: first.Epoch, Status: scheduler.Success})
-	l.step(&scheduler.WorkerUp{Worker: "other", Incarnation: 1, Slots: 1})
+	l.step(&record.Complete{Task: first.ID, Attempt: 1, Worker: "holder", Incarnation: 1, Epoch: first.Epoch, Status: record.Success})
+	l.step(&record.WorkerUp{Worker: "other", Incarnation: 1, Slots: 1})
 	open := l.s.DraftOf(l.s.Head("n")).Stretch
 	idle := []*api.DraftName{{Namespace: "n", Stretch: open}, {Namespace: "n", Stretch: 0}, {Namespace: "gone", Stretch: open}}
 	links := map[string]*forgetLink{"holder": {}, "other": {}}

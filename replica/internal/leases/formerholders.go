@@ -8,6 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/resources"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // formerCopyTime is the time for which a worker keeps its copy of a large namespace that has moved away. A namespace that
@@ -15,7 +16,7 @@ import (
 const formerCopyTime = 10 * time.Second
 
 // recordHolder records that a worker has got a task of a namespace, so that all other copies are former ones.
-func (r *Roster) recordHolder(holder *Session, n *scheduler.NamespaceRecord) {
+func (r *Roster) recordHolder(holder *Session, n *record.Namespace) {
 	if n == nil {
 		return
 	}

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // programLink records the newest program of a job that a worker has received.
@@ -23,22 +23,22 @@ func (l *programLink) Push(i *api.Instruction) {
 
 func TestJobWithTheIDOfAnExpiredOne(t *testing.T) {
 	l, worker := newLeader(t), &programLink{}
-	l.step(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	l.step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	if _, err := l.r.Open(l.s, &api.Hello{Worker: "w", Incarnation: 1}, worker, l.now); err != nil {
 		t.Fatal(err)
 	}
 	run := func(id, job string) {
-		l.step(&scheduler.Submit{ID: id, Job: job, Kind: scheduler.Run})
-		l.step(&scheduler.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success})
+		l.step(&record.Submit{ID: id, Job: job, Kind: record.Run})
+		l.step(&record.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success})
 	}
 	for _, source := range []string{"old", "new"} {
-		l.s.Advance(l.s.Clock + 2*scheduler.Retention)
+		l.s.Advance(l.s.Clock + 2*record.Retention)
 		run("before-"+source, "") // lets the earlier job expire
 		run("also-before-"+source, "")
 		body, _ := proto.Marshal(&api.JobSpec{Source: source})
-		l.step(&scheduler.OpenJob{ID: "daily", Body: body})
+		l.step(&record.OpenJob{ID: "daily", Body: body})
 		run(source, "daily")
-		l.step(&scheduler.SealJob{ID: "daily", Total: 1})
+		l.step(&record.SealJob{ID: "daily", Total: 1})
 		if worker.source != source {
 			t.Errorf("the worker runs the program %q instead of %q", worker.source, source)
 		}

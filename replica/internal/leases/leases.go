@@ -31,6 +31,8 @@ import (
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // Reasons for the end of a session, which Link.End receives. Open also returns ErrNotLeader,
@@ -58,7 +60,7 @@ type Link interface {
 }
 
 // TraceFunc returns the traceparent that a handler gets for the current attempt of a task.
-type TraceFunc func(*scheduler.State, *scheduler.TaskRecord) string
+type TraceFunc func(*scheduler.State, *record.Task) string
 
 // Roster holds the workers as the leader knows them. Use New.
 type Roster struct {
@@ -69,7 +71,7 @@ type Roster struct {
 	// Delays reports whether the leader is still handling a message of a worker, and so hears no
 	// further one. link is nil for a worker without a session. Delays can be nil.
 	Delays func(worker string, link Link) bool
-	// DefaultSpace is the newest result of scheduler.FileSpace.ForDefault. It needs no lock.
+	// DefaultSpace is the newest result of blobs.FileSpace.ForDefault. It needs no lock.
 	DefaultSpace atomic.Uint64
 
 	patience    patience
@@ -88,7 +90,7 @@ type Roster struct {
 func New(t Times) *Roster {
 	sessions := map[string]*Session{}
 	r := &Roster{times: t, sessions: sessions, sprints: newSprintTable(sessions, time.Time{})}
-	r.DefaultSpace.Store(scheduler.MaxDefaultFileBytes) // until the disks are known
+	r.DefaultSpace.Store(record.MaxDefaultFileBytes) // until the disks are known
 	return r
 }
 
@@ -125,25 +127,25 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 }
 
 // SendEffects sends workers the instructions that follow from the effects of a log entry.
-func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
+func (r *Roster) SendEffects(s *scheduler.State, effects []record.Effect) {
 	hasNewSprint := false
 	for i := range effects {
 		e := &effects[i]
-		if e.Kind == scheduler.SprintDropped {
+		if e.Kind == record.SprintDropped {
 			r.sprints.drop(e.Version)
 			continue
 		}
-		if e.Kind == scheduler.SprintBegan {
+		if e.Kind == record.SprintBegan {
 			hasNewSprint = true
 			continue
 		}
-		if e.Kind == scheduler.JobEnded { // a later job can have the same ID and another program
+		if e.Kind == record.JobEnded { // a later job can have the same ID and another program
 			for _, x := range r.sessions {
 				delete(x.knownJobs, e.Job.ID)
 			}
 			continue
 		}
-		if e.Kind == scheduler.NamespaceRemoved {
+		if e.Kind == record.NamespaceRemoved {
 			for _, x := range r.sessions {
 				x.forgetNamespace(e)
 			}
@@ -154,7 +156,7 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 			continue
 		}
 		switch e.Kind {
-		case scheduler.Assigned, scheduler.Resumed: // the Hello that has resumed an attempt can be older than this session
+		case record.Assigned, record.Resumed: // the Hello that has resumed an attempt can be older than this session
 			if t := e.Task.LiveAttempt(e.Attempt); t != nil { // the same entry may have revoked the attempt
 				x.assign(s, t)
 				r.recordHolder(x, s.Namespace(t.Home()))
@@ -162,16 +164,16 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 					x.stop(t.ID, t.Attempt)
 				}
 			}
-		case scheduler.ReportAccepted:
+		case record.ReportAccepted:
 			x.settle(e)
-		case scheduler.Revoked:
+		case record.Revoked:
 			x.followRevocation(e)
-		case scheduler.StopTask:
+		case record.StopTask:
 			x.stop(e.Task.ID, e.Attempt)
-		case scheduler.WorkerStopped:
+		case record.WorkerStopped:
 			x.link.End(ErrStopped)
 			delete(r.sessions, e.Worker)
-		case scheduler.WorkerDismissed:
+		case record.WorkerDismissed:
 			x.link.End(errDismissed)
 			delete(r.sessions, e.Worker)
 		}
@@ -184,8 +186,8 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 // LostWorkers returns commands that report workers with an expired lease as lost. The caller must
 // propose them and pass the outcome of each to HandleOutcome. Until then, LostWorkers does not return the
 // command of a connected worker again.
-func (r *Roster) LostWorkers(s *scheduler.State, now time.Time) []*scheduler.WorkerLost {
-	var out []*scheduler.WorkerLost
+func (r *Roster) LostWorkers(s *scheduler.State, now time.Time) []*record.WorkerLost {
+	var out []*record.WorkerLost
 	r.adjustPace(s, now)
 	for _, w := range s.Workers() {
 		if w.Silent() { // see Review
@@ -206,7 +208,7 @@ func (r *Roster) LostWorkers(s *scheduler.State, now time.Time) []*scheduler.Wor
 				if nodeDead {
 					cause = "its node does not answer"
 				}
-				out = append(out, &scheduler.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Guess: true, Cause: cause})
+				out = append(out, &record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Guess: true, Cause: cause})
 			}
 			continue
 		}
@@ -220,7 +222,7 @@ func (r *Roster) LostWorkers(s *scheduler.State, now time.Time) []*scheduler.Wor
 
 // HandleOutcome receives the outcome of a command from LostWorkers. If err is nil, it ends the worker's
 // session. Otherwise LostWorkers will return the command again.
-func (r *Roster) HandleOutcome(c *scheduler.WorkerLost, err error) {
+func (r *Roster) HandleOutcome(c *record.WorkerLost, err error) {
 	x := r.sessions[c.Worker]
 	if x == nil || x.incarnation != c.Incarnation {
 		return
@@ -236,7 +238,7 @@ func (r *Roster) HandleOutcome(c *scheduler.WorkerLost, err error) {
 // EndPreviousSession ends the previous session of a worker that connects. If an older incarnation had that
 // session, EndPreviousSession returns the command that reports the incarnation as lost. The caller must
 // propose it before the new incarnation. Otherwise EndPreviousSession returns nil.
-func (r *Roster) EndPreviousSession(h *api.Hello) *scheduler.WorkerLost {
+func (r *Roster) EndPreviousSession(h *api.Hello) *record.WorkerLost {
 	r.patience.greet(incarnation{h.Worker, h.Incarnation})
 	x := r.sessions[h.Worker]
 	if x == nil {
@@ -330,7 +332,7 @@ type Session struct {
 	offer *sessionOffer // nil if the state is known to have it
 	host  uint64        // see api.Hello.Host
 
-	drainTimeout int64 // see scheduler.Worker.DrainTimeout
+	drainTimeout int64 // see record.Worker.DrainTimeout
 
 	defaultSpace *atomic.Uint64 // Roster.DefaultSpace
 
@@ -391,8 +393,8 @@ func (x *Session) recordBegun(attempts []*api.AttemptRef) {
 // Commands returns the commands for a message of the worker. They must be proposed in this
 // order. If the result of a Complete is Stale, the caller must call RefuseReport, and if it is
 // Missing, RequestChunks. Commands is safe for concurrent use.
-func (x *Session) Commands(m *api.FromWorker) ([]scheduler.Command, error) {
-	out := make([]scheduler.Command, 0, len(m.Completes))
+func (x *Session) Commands(m *api.FromWorker) ([]record.Command, error) {
+	out := make([]record.Command, 0, len(m.Completes))
 	for _, c := range m.Completes {
 		cmd, err := x.completeCommand(c)
 		if err != nil { // the worker would repeat the report on each new stream
@@ -404,22 +406,22 @@ func (x *Session) Commands(m *api.FromWorker) ([]scheduler.Command, error) {
 		out = append(out, cmd)
 	}
 	if m.Draining {
-		out = append(out, &scheduler.DrainWorker{Worker: x.worker, Drain: true})
+		out = append(out, &record.DrainWorker{Worker: x.worker, Drain: true})
 	}
 	if m.Resize != nil {
-		out = append(out, &scheduler.WorkerSlots{Worker: x.worker, Incarnation: x.incarnation, Slots: m.Resize.Slots})
+		out = append(out, &record.WorkerSlots{Worker: x.worker, Incarnation: x.incarnation, Slots: m.Resize.Slots})
 	}
 	if len(m.Returns) > 0 {
-		r := &scheduler.Return{Worker: x.worker, Incarnation: x.incarnation, LacksNamespace: len(m.Forgot) > 0}
+		r := &record.Return{Worker: x.worker, Incarnation: x.incarnation, LacksNamespace: len(m.Forgot) > 0}
 		for _, a := range m.Returns {
-			r.Attempts = append(r.Attempts, scheduler.AttemptRef{Task: a.Task, Number: a.Attempt})
+			r.Attempts = append(r.Attempts, record.AttemptRef{Task: a.Task, Number: a.Attempt})
 		}
 		out = append(out, r)
 	}
 	return out, nil
 }
 
-func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) {
+func (x *Session) completeCommand(c *api.Complete) (*record.Complete, error) {
 	submits, err := submitCommands(c)
 	if err != nil {
 		return nil, err
@@ -431,8 +433,8 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	if c.Ending == api.Ending_BLOCKED || c.Ending == api.Ending_INCOMPLETE {
 		outcome = nil
 	}
-	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
-		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
+	cmd := &record.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
+		Status: record.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
 		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes,
 		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes, Oversized: c.Oversized,
 		Undraftable: c.Undraftable}
@@ -453,14 +455,14 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	cmd.Submits, cmd.Condition = submits, apiconv.Condition(c.Condition)
 	copyTies(cmd, c)
 	if c.Unstarted > 0 {
-		cmd.Yield = &scheduler.Yield{Unstarted: c.Unstarted}
+		cmd.Yield = &record.Yield{Unstarted: c.Unstarted}
 	}
 	return cmd, nil
 }
 
 // submitCommands returns the commands for the tasks that a report submits. The error names the
 // first invalid submission.
-func submitCommands(c *api.Complete) (out []*scheduler.Submit, err error) {
+func submitCommands(c *api.Complete) (out []*record.Submit, err error) {
 	for i, s := range c.Submits {
 		child, err := apiconv.Submit(s)
 		if err != nil {
@@ -483,7 +485,7 @@ func FailedReport(c *api.Complete, kind string, why error) *api.Complete {
 
 // RefuseReport tells the worker that its report belongs to a superseded attempt. A worker that was given up repeats the
 // report on its next stream instead, where it may count.
-func (x *Session) RefuseReport(c *scheduler.Complete) {
+func (x *Session) RefuseReport(c *record.Complete) {
 	if !x.givenUp {
 		x.revoke(c.Task, c.Attempt, "")
 	}
@@ -491,7 +493,7 @@ func (x *Session) RefuseReport(c *scheduler.Complete) {
 
 // RequestChunks tells the worker that the farm does not have all chunks of its report. The worker then
 // sends the chunks and the report again.
-func (x *Session) RequestChunks(c *scheduler.Complete) {
+func (x *Session) RequestChunks(c *record.Complete) {
 	x.link.Push(&api.Instruction{Do: &api.Instruction_Missing{Missing: &api.AttemptRef{Task: c.Task, Attempt: c.Attempt}}})
 }
 
@@ -510,17 +512,17 @@ func (x *Session) lostReason(t Times, now time.Time) string {
 // had begun. A handler can end the worker's process before the worker reports that the attempt
 // has begun. The command therefore lets the scheduler guess these attempts: such a worker
 // begins an attempt as soon as it has a free slot.
-func (x *Session) lostCommand(cause string) *scheduler.WorkerLost {
-	c := &scheduler.WorkerLost{Worker: x.worker, Incarnation: x.incarnation, Guess: x.hasHandlers, Cause: cause}
+func (x *Session) lostCommand(cause string) *record.WorkerLost {
+	c := &record.WorkerLost{Worker: x.worker, Incarnation: x.incarnation, Guess: x.hasHandlers, Cause: cause}
 	for _, id := range slices.Sorted(maps.Keys(x.began)) {
-		c.Began = append(c.Began, scheduler.AttemptRef{Task: id, Number: x.began[id]})
+		c.Began = append(c.Began, record.AttemptRef{Task: id, Number: x.began[id]})
 	}
 	return c
 }
 
 // forgetNamespace tells the worker to drop its copy of a removed namespace. The holder can have a copy from an earlier
 // session, which versions lacks.
-func (x *Session) forgetNamespace(e *scheduler.Effect) {
+func (x *Session) forgetNamespace(e *record.Effect) {
 	_, hasCopy := x.versions[e.Namespace]
 	isHolder := x.worker == e.Worker && x.incarnation == e.Incarnation
 	if hasCopy || isHolder {
@@ -528,7 +530,7 @@ func (x *Session) forgetNamespace(e *scheduler.Effect) {
 	}
 }
 
-func (x *Session) settle(e *scheduler.Effect) {
+func (x *Session) settle(e *record.Effect) {
 	ref := &api.AttemptRef{Task: e.Task.ID, Attempt: e.Attempt}
 	if e.Namespace != "" {
 		x.versions[e.Namespace] = e.Version
@@ -559,7 +561,7 @@ func (x *Session) stop(task string, attempt uint32) {
 }
 
 // assign sends a task to the worker, with all data that the worker needs and does not have.
-func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
+func (x *Session) assign(s *scheduler.State, t *record.Task) {
 	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.ReadBody(), Timeout: t.Timeout, Job: t.Job, Order: t.Order}
 	a.Last = t.Failures >= t.Retries
 	a.RunAt = s.RunAt(t)
@@ -568,7 +570,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.SubtaskBase = s.SubtaskBase(t)
 	}
 	if x.hasHandlers {
-		a.Now, a.Holds = s.Today(), t.Places()
+		a.Now, a.Holds = s.Today(), t.QueuedIn()
 	}
 	a.HasCheckpoint, a.MayYield = s.HasCheckpoint(t.ID), apiconv.MayYield(t)
 	d := s.DraftOf(t)
@@ -602,7 +604,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Receivers = receiversOf(s.DeploymentOf(t.Namespace))
 	}
 	x.permitFeatures(t, a)
-	a.MayCutLong = a.MayRenumber && s.Level >= scheduler.LongChunks
+	a.MayCutLong = a.MayRenumber && s.Level >= since.LongChunks
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)
 	}
@@ -635,7 +637,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 
 // permitFeatures sets the flags without which a worker of release 0.11 does not use a feature. The
 // assignment must have its kind.
-func (x *Session) permitFeatures(t *scheduler.TaskRecord, a *api.Assign) {
+func (x *Session) permitFeatures(t *record.Task, a *api.Assign) {
 	isMethod := isProgram(t) && t.Namespace != ""
 	a.MayCheckpoint, a.MayBlameWorker, a.MayAttachArguments, a.KnowsSteps = true, true, true, true
 	a.MayTie, a.MayRemove = isMethod, isMethod
@@ -653,7 +655,7 @@ const (
 )
 
 // dependencies returns the results of a task's dependencies.
-func dependencies(s *scheduler.State, t *scheduler.TaskRecord) (out []*api.Dependency) {
+func dependencies(s *scheduler.State, t *record.Task) (out []*api.Dependency) {
 	if t.Options == nil {
 		return nil
 	}
@@ -671,7 +673,7 @@ func dependencies(s *scheduler.State, t *scheduler.TaskRecord) (out []*api.Depen
 				large += x.LargeResult.Size
 			}
 			switch {
-			case x.State == scheduler.Cancelled:
+			case x.State == record.Cancelled:
 				d.Missing = "it was cancelled"
 			case v.Error != nil:
 				d.Missing = "it failed: " + v.Error.Message
@@ -689,7 +691,7 @@ func dependencies(s *scheduler.State, t *scheduler.TaskRecord) (out []*api.Depen
 			if d.Missing != "" {
 				d.Value = nil
 			}
-			if t.Options.Work == string(kinds.Program) && x.State == scheduler.Succeeded {
+			if t.Options.Work == string(kinds.Program) && x.State == record.Succeeded {
 				d.Encoded = v.Encoded
 			}
 		}
@@ -716,8 +718,8 @@ func jobDescription(s *scheduler.State, id string) *api.JobSpec {
 
 // valueIsResult reports whether the value of a task is a result of its job. That is so if the tasks of the
 // job have one input each, and t is like them.
-func valueIsResult(s *scheduler.State, t *scheduler.TaskRecord) bool {
-	if t.Options == nil || t.State != scheduler.Succeeded {
+func valueIsResult(s *scheduler.State, t *record.Task) bool {
+	if t.Options == nil || t.State != record.Succeeded {
 		return false
 	}
 	handler := kinds.HandlerIn(t.Options.Needs)
@@ -756,20 +758,20 @@ func (x *Session) RevokedAtStart() int { return x.revokedAtStart }
 // The order matters. A namespace that is in use ignores the content that comes with a task. So that
 // task could run on the changes of a revoked attempt, and report before the revocation arrives.
 func (x *Session) resync(s *scheduler.State, hello *api.Hello) {
-	held := map[scheduler.AttemptRef]bool{} // a stream can break between a new attempt of a task and the end of the old one
+	held := map[record.AttemptRef]bool{} // a stream can break between a new attempt of a task and the end of the old one
 	for _, h := range hello.Holds {
-		held[scheduler.AttemptRef{Task: h.Task, Number: h.Attempt}] = true
+		held[record.AttemptRef{Task: h.Task, Number: h.Attempt}] = true
 	}
 	assigned, outdated := s.Assigned(x.worker), maps.Clone(held)
 	for _, t := range assigned {
-		delete(outdated, scheduler.AttemptRef{Task: t.ID, Number: t.Attempt})
+		delete(outdated, record.AttemptRef{Task: t.ID, Number: t.Attempt})
 	}
 	x.revokedAtStart = len(outdated)
 	for _, a := range slices.SortedFunc(maps.Keys(outdated), compareAttempts) {
 		x.revoke(a.Task, a.Number, "")
 	}
 	for _, t := range assigned {
-		if !held[scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}] {
+		if !held[record.AttemptRef{Task: t.ID, Number: t.Attempt}] {
 			x.assign(s, t)
 			continue
 		}
@@ -786,6 +788,6 @@ func (x *Session) resync(s *scheduler.State, hello *api.Hello) {
 	x.recordBegun(hello.Began)
 }
 
-func compareAttempts(a, b scheduler.AttemptRef) int {
+func compareAttempts(a, b record.AttemptRef) int {
 	return cmp.Or(cmp.Compare(a.Task, b.Task), cmp.Compare(a.Number, b.Number))
 }

@@ -10,9 +10,10 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-// records is a simple scheduler.Records in memory.
+// records is a simple record.Records in memory.
 type records map[string][]byte
 
 func (r records) Get(key string) []byte        { return r[key] }
@@ -70,14 +71,14 @@ func newLeader(t *testing.T) *leader {
 		t.Fatal(err)
 	}
 	l := &leader{t: t, s: s, r: New(times), now: time.Unix(1000, 0)}
-	l.step(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
+	l.step(&record.RaiseLevel{Level: record.NewestLevel})
 	l.r.Lead(true, l.now)
 	return l
 }
 
-func (l *leader) step(c scheduler.Command) {
+func (l *leader) step(c record.Command) {
 	l.t.Helper()
-	if r := l.s.Step(c); r.Code != scheduler.OK {
+	if r := l.s.Step(c); r.Code != record.OK {
 		l.t.Fatalf("%T: %v %s", c, r.Code, r.Detail)
 	}
 	l.r.SendEffects(l.s, l.s.Effects())
@@ -115,10 +116,10 @@ func attemptRef(task string, attempt uint32) *api.AttemptRef {
 // startTwoAttempts returns a leader and a connected worker that has two slots and two attempts.
 func startTwoAttempts(t *testing.T) (*leader, *link, *Session) {
 	l := newLeader(t)
-	l.step(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
+	l.step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
 	k, x := l.attach(&api.Hello{Worker: "w", Incarnation: 1})
 	for _, id := range []string{"a", "b"} {
-		l.step(&scheduler.Submit{ID: id, Kind: scheduler.Run, Retries: 1})
+		l.step(&record.Submit{ID: id, Kind: record.Run, Retries: 1})
 	}
 	l.wantList("sent", k.sent, "assign a/1", "assign b/1")
 	return l, k, x
@@ -203,7 +204,7 @@ func TestLateMessages(t *testing.T) {
 	l.wantList("the first began", blamedAttempts(x))
 	x.RecordMessage(&api.FromWorker{Began: []*api.AttemptRef{attemptRef("a", 2)}}, l.now)
 	l.wantList("the second began", blamedAttempts(x), "{a 2}")
-	x.RefuseReport(&scheduler.Complete{Task: "a", Attempt: 1})
+	x.RefuseReport(&record.Complete{Task: "a", Attempt: 1})
 	l.wantList("a late report of the first is refused", blamedAttempts(x), "{a 2}")
 }
 
@@ -229,7 +230,7 @@ func TestWorkerOfSilentNode(t *testing.T) {
 	dead := ""
 	l.r.WatchNodes(func(node string) bool { return node == dead })
 	for _, w := range []string{"a", "b"} {
-		l.step(&scheduler.WorkerUp{Worker: w, Incarnation: 1, Node: w, Slots: 1})
+		l.step(&record.WorkerUp{Worker: w, Incarnation: 1, Node: w, Slots: 1})
 		l.attach(&api.Hello{Worker: w, Incarnation: 1, Node: w, Slots: 1})
 	}
 	l.now = l.now.Add(2 * time.Second)
@@ -245,8 +246,8 @@ func TestWorkerOfSilentNode(t *testing.T) {
 func TestCancelledBeforeWorkerConnects(t *testing.T) {
 	l, _, _ := startTwoAttempts(t)
 	l.r.Lead(true, l.now)
-	l.step(&scheduler.Cancel{ID: "a"})
-	l.step(&scheduler.Cancel{ID: "b"})
+	l.step(&record.Cancel{ID: "a"})
+	l.step(&record.Cancel{ID: "b"})
 	k, _ := l.attach(&api.Hello{Worker: "w", Incarnation: 1, Holds: []*api.AttemptRef{attemptRef("b", 1)}})
 	l.wantList("instructions", k.sent, "assign a/1", "stop a/1", "stop b/1")
 }
@@ -254,22 +255,22 @@ func TestCancelledBeforeWorkerConnects(t *testing.T) {
 // A cancelled task that is revoked with an earlier task of its namespace gets no further attempt.
 func TestRevokedCancelledTaskIsNotAssignedAgain(t *testing.T) {
 	l := newLeader(t)
-	l.step(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
+	l.step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
 	k, _ := l.attach(&api.Hello{Worker: "w", Incarnation: 1})
 	for _, id := range []string{"a", "b"} {
-		l.step(&scheduler.Submit{ID: id, Kind: scheduler.Run, Namespace: "n"})
+		l.step(&record.Submit{ID: id, Kind: record.Run, Namespace: "n"})
 	}
-	l.step(&scheduler.Cancel{ID: "b"})
-	l.step(&scheduler.Return{Worker: "w", Incarnation: 1, LacksNamespace: true, Attempts: []scheduler.AttemptRef{{Task: "a", Number: 1}}})
+	l.step(&record.Cancel{ID: "b"})
+	l.step(&record.Return{Worker: "w", Incarnation: 1, LacksNamespace: true, Attempts: []record.AttemptRef{{Task: "a", Number: 1}}})
 	l.wantList("instructions", k.sent, "assign a/1", "assign b/1", "stop b/1", "voided b/1", "assign a/2")
 }
 
 // A worker can hold several attempts of one task. Each one that is not current must end.
 func TestEachOldAttemptOfTaskIsVoided(t *testing.T) {
 	l := newLeader(t)
-	l.step(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
-	l.step(&scheduler.Submit{ID: "a", Kind: scheduler.Run})
-	l.step(&scheduler.Return{Worker: "w", Incarnation: 1, LacksNamespace: true, Attempts: []scheduler.AttemptRef{{Task: "a", Number: 1}}})
+	l.step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
+	l.step(&record.Submit{ID: "a", Kind: record.Run})
+	l.step(&record.Return{Worker: "w", Incarnation: 1, LacksNamespace: true, Attempts: []record.AttemptRef{{Task: "a", Number: 1}}})
 	holds := []*api.AttemptRef{attemptRef("a", 1), attemptRef("b", 1), attemptRef("a", 2), attemptRef("b", 2)}
 	k, _ := l.attach(&api.Hello{Worker: "w", Incarnation: 1, Holds: holds})
 	l.wantList("instructions", k.sent, "voided a/1", "voided b/1", "voided b/2")

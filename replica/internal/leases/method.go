@@ -7,10 +7,11 @@ import (
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // receiversOf returns the structs whose methods a deployment serves. d can be nil.
-func receiversOf(d *scheduler.Deployment) (names []string) {
+func receiversOf(d *record.Deployment) (names []string) {
 	if d == nil {
 		return nil
 	}
@@ -21,7 +22,7 @@ func receiversOf(d *scheduler.Deployment) (names []string) {
 }
 
 // addMethod completes the assignment of a task that calls a method.
-func addMethod(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
+func addMethod(s *scheduler.State, t *record.Task, a *api.Assign) {
 	addTies(s, t, a)
 	d := t.Deployment()
 	if d == nil {

@@ -6,7 +6,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // sessionOffer is the offer of a worker, which the state may lack. A WorkerUp only records it for a new
@@ -21,17 +21,17 @@ type sessionOffer struct {
 const endTolerance = int64(500 * time.Millisecond)
 
 // newSessionOffer returns nil if neither the Hello nor the state has an offer.
-func newSessionOffer(w *scheduler.Worker, h *api.Hello, now time.Time) *sessionOffer {
+func newSessionOffer(w *record.Worker, h *api.Hello, now time.Time) *sessionOffer {
 	if h.Offers == nil && h.Lifetime == 0 && w.Offer.None() && w.Offer.Ends == 0 {
 		return nil
 	}
 	return &sessionOffer{hello: &api.Hello{Offers: h.Offers, Lifetime: h.Lifetime}, received: now}
 }
 
-// drainTimeoutOf returns scheduler.Worker.DrainTimeout. Most workers need no log entry for it, because
+// drainTimeoutOf returns record.Worker.DrainTimeout. Most workers need no log entry for it, because
 // they have the default or never hold drafts.
 func drainTimeoutOf(h *api.Hello) int64 {
-	if h.DrainTimeout == scheduler.DefaultDrainTimeout || kinds.Hosted(h.Has) {
+	if h.DrainTimeout == record.DefaultDrainTimeout || kinds.Hosted(h.Has) {
 		return 0
 	}
 	return max(h.DrainTimeout, 0)
@@ -39,7 +39,7 @@ func drainTimeoutOf(h *api.Hello) int64 {
 
 // stateOffer proposes the offer of a connected worker if the state has another one. It compares them only until
 // they agree, because the state can later learn of an earlier end.
-func (v *review) stateOffer(w *scheduler.Worker, x *Session) {
+func (v *review) stateOffer(w *record.Worker, x *Session) {
 	if x.offer == nil || x.offer.proposed {
 		return
 	}
@@ -49,11 +49,11 @@ func (v *review) stateOffer(w *scheduler.Worker, x *Session) {
 		return
 	}
 	x.offer.proposed = true
-	v.out = append(v.out, &scheduler.WorkerOffers{Worker: w.ID, Incarnation: w.Incarnation, Offer: o})
+	v.out = append(v.out, &record.WorkerOffers{Worker: w.ID, Incarnation: w.Incarnation, Offer: o})
 }
 
 // offerReviewed receives the outcome of a WorkerOffers. The next review compares the offers again.
-func (r *Roster) offerReviewed(c *scheduler.WorkerOffers) {
+func (r *Roster) offerReviewed(c *record.WorkerOffers) {
 	if x := r.sessions[c.Worker]; x != nil && x.offer != nil {
 		x.offer.proposed = false
 	}

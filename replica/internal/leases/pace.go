@@ -7,6 +7,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk/transfer"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Times applies to a farm with few workers. With more of them, leaderstream.Pace multiplies Beat and Lease, and
@@ -97,7 +98,7 @@ func (r *Roster) adjustSession(x *Session, now time.Time) {
 }
 
 // timesOf returns the periods after which a worker is lost. x is its session, or nil.
-func (r *Roster) timesOf(w *scheduler.Worker, x *Session) Times {
+func (r *Roster) timesOf(w *record.Worker, x *Session) Times {
 	t := r.times
 	switch {
 	case x == nil || x.incarnation != w.Incarnation:

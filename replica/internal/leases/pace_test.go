@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // pacedWorker is a link that remembers the newest times, as a worker does.
@@ -40,7 +40,7 @@ func (l *leader) open(w *pacedWorker, h *api.Hello) {
 
 func (l *leader) join(h *api.Hello) *pacedWorker {
 	w := &pacedWorker{id: fmt.Sprint("w", len(l.s.Workers()))}
-	l.step(&scheduler.WorkerUp{Worker: w.id, Incarnation: 1, Node: h.Node, Slots: 1})
+	l.step(&record.WorkerUp{Worker: w.id, Incarnation: 1, Node: h.Node, Slots: 1})
 	l.open(w, h)
 	return w
 }
@@ -148,7 +148,7 @@ func TestDelayOfTheLeaderIsNoSilence(t *testing.T) {
 	l.wantList("while the leader is busy", l.pass(10*times.Lease, nil))
 	busy = false
 	l.wantList("without a session", l.silent(), "w1/1 [] true")
-	l.step(&scheduler.WorkerLost{Worker: "w1", Incarnation: 1})
+	l.step(&record.WorkerLost{Worker: "w1", Incarnation: 1})
 	l.wantList("within a further lease", l.pass(times.Lease, nil))
 	l.wantList("after it", l.pass(times.Beat, nil), "w0/1 [] false")
 }

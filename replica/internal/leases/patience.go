@@ -7,6 +7,7 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The farm waits for an attempt of a silent worker until the silence is as long as the attempt had run
@@ -83,12 +84,12 @@ type review struct {
 	s       *scheduler.State
 	now     time.Time
 	logTime int64
-	out     []scheduler.Command
+	out     []record.Command
 }
 
 // Review is like LostWorkers, but waits for long attempts. logTime is the log time at now. The caller
 // must propose the commands, and pass the outcome of each to Reviewed.
-func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []scheduler.Command {
+func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []record.Command {
 	v := review{Roster: r, s: s, now: now, logTime: logTime}
 	r.patience.now = now.Sub(r.leadingSince)
 	for _, c := range r.LostWorkers(s, now) {
@@ -116,32 +117,32 @@ func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []sche
 }
 
 // Reviewed receives the outcome of a command from Review. After an error, Review returns the command again.
-func (r *Roster) Reviewed(command scheduler.Command, err error) {
+func (r *Roster) Reviewed(command record.Command, err error) {
 	switch c := command.(type) {
-	case *scheduler.Tick:
+	case *record.Tick:
 		r.patience.ticking = false
-	case *scheduler.Speculate, *scheduler.WorkerHost:
+	case *record.Speculate, *record.WorkerHost:
 		r.speculation.proposed = max(r.speculation.proposed-1, 0) // the command can be that of an earlier leadership
-	case *scheduler.WorkerLost:
+	case *record.WorkerLost:
 		r.patience.contact(incarnation{c.Worker, c.Incarnation}).proposed = false
 		r.HandleOutcome(c, err)
-	case *scheduler.WorkerSilent:
+	case *record.WorkerSilent:
 		k := r.patience.contact(incarnation{c.Worker, c.Incarnation})
 		k.proposed, k.savedAt = false, k.savingAt // after an error too, because the command may be in the log
 		if x := r.sessions[c.Worker]; x != nil && x.reportedLost {
 			r.HandleOutcome(&c.WorkerLost, err)
 		}
-	case *scheduler.AdvanceSprint:
+	case *record.AdvanceSprint:
 		r.sprints.commandReviewed(c, err)
-	case *scheduler.WorkerOffers:
+	case *record.WorkerOffers:
 		r.offerReviewed(c)
-	case *scheduler.WorkerHeard:
+	case *record.WorkerHeard:
 		r.patience.contact(incarnation{c.Worker, c.Incarnation}).proposed = false
 	}
 }
 
 // sessionOf returns the session of the worker's current incarnation, or nil.
-func (r *Roster) sessionOf(w *scheduler.Worker) *Session {
+func (r *Roster) sessionOf(w *record.Worker) *Session {
 	if x := r.sessions[w.ID]; x != nil && x.incarnation == w.Incarnation {
 		return x
 	}
@@ -153,21 +154,21 @@ func (v *review) connecting(c *contact) bool {
 	return c.greeted && v.patience.now-c.greetedAt <= v.times.Lease
 }
 
-func (v *review) propose(k *contact, c scheduler.Command) {
+func (v *review) propose(k *contact, c record.Command) {
 	k.proposed, k.savingAt = true, v.patience.now
 	v.out = append(v.out, c)
 }
 
 // limitOf returns the longest wait for an attempt of a worker.
-func limitOf(w *scheduler.Worker) time.Duration {
+func limitOf(w *record.Worker) time.Duration {
 	if w.Patience == 0 && !w.ServesHandlers() {
-		return time.Duration(scheduler.DefaultPatience)
+		return time.Duration(record.DefaultPatience)
 	}
 	return time.Duration(w.Patience)
 }
 
 // leaseEnded proposes that a worker is silent or, if no attempt is worth a wait, that it is lost.
-func (v *review) leaseEnded(w *scheduler.Worker, lost *scheduler.WorkerLost) {
+func (v *review) leaseEnded(w *record.Worker, lost *record.WorkerLost) {
 	x, k := v.sessionOf(w), v.patience.contact(incarnation{w.ID, w.Incarnation})
 	if k.proposed || x == nil && v.connecting(k) || v.justWoke() { // a later review decides
 		if x != nil {
@@ -175,11 +176,11 @@ func (v *review) leaseEnded(w *scheduler.Worker, lost *scheduler.WorkerLost) {
 		}
 		return
 	}
-	var awaited []scheduler.AwaitedAttempt
+	var awaited []record.AwaitedAttempt
 	if !w.EndsWait() && !v.dead(w, x) {
 		for _, t := range v.s.Assigned(w.ID) {
 			if left := v.timeLeft(w, x, k, t); left > 0 {
-				awaited = append(awaited, scheduler.AwaitedAttempt{AttemptRef: scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}, Left: int64(left)})
+				awaited = append(awaited, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: t.ID, Number: t.Attempt}, Left: int64(left)})
 			}
 		}
 		awaited = append(awaited, v.awaitedStretches(w, x, k)...)
@@ -188,14 +189,14 @@ func (v *review) leaseEnded(w *scheduler.Worker, lost *scheduler.WorkerLost) {
 		v.propose(k, lost)
 		return
 	}
-	v.propose(k, &scheduler.WorkerSilent{WorkerLost: *lost, Awaited: awaited})
+	v.propose(k, &record.WorkerSilent{WorkerLost: *lost, Awaited: awaited})
 }
 
 // dead reports whether the process of a worker is known to have ended. x can be nil.
 //
 // A proxy can close the connection of a worker that lives. That only costs a cell its work, but a
 // handler would continue beside the next attempt.
-func (v *review) dead(w *scheduler.Worker, x *Session) bool {
+func (v *review) dead(w *record.Worker, x *Session) bool {
 	if x != nil && x.hungUp && !x.hasHandlers {
 		return true
 	}
@@ -204,7 +205,7 @@ func (v *review) dead(w *scheduler.Worker, x *Session) bool {
 
 // earnedWait returns the whole wait for work that has begun at a log time, and the part of it that is
 // over. The work counts as at least leastAge old. The wait is 0 if the lease has covered it. x can be nil.
-func (v *review) earnedWait(w *scheduler.Worker, x *Session, k *contact, began int64, leastAge time.Duration) (wait, silence time.Duration) {
+func (v *review) earnedWait(w *record.Worker, x *Session, k *contact, began int64, leastAge time.Duration) (wait, silence time.Duration) {
 	silence = v.patience.now
 	if x != nil {
 		silence = v.now.Sub(x.lastMessage)
@@ -224,7 +225,7 @@ func (v *review) earnedWait(w *scheduler.Worker, x *Session, k *contact, began i
 }
 
 // timeLeft returns how long the farm must still wait for an attempt whose lease has ended. x can be nil.
-func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *scheduler.TaskRecord) time.Duration {
+func (v *review) timeLeft(w *record.Worker, x *Session, k *contact, t *record.Task) time.Duration {
 	wait, silence := v.earnedWait(w, x, k, t.Began(), 0)
 	hasNotBegun := x != nil && x.began[t.ID] != t.Attempt
 	if wait == 0 || hasNotBegun {
@@ -240,11 +241,11 @@ func (v *review) timeLeft(w *scheduler.Worker, x *Session, k *contact, t *schedu
 const shortSilence = 10 * time.Second
 
 // awaitedStretches returns the waits for the stretches with drafts on a worker whose lease has ended. x can be nil.
-func (v *review) awaitedStretches(w *scheduler.Worker, x *Session, k *contact) (list []scheduler.AwaitedAttempt) {
+func (v *review) awaitedStretches(w *record.Worker, x *Session, k *contact) (list []record.AwaitedAttempt) {
 	began := v.s.StretchesOn(w)
 	for _, loop := range slices.Sorted(maps.Keys(began)) {
 		if wait, silence := v.earnedWait(w, x, k, began[loop], shortSilence); wait > silence {
-			list = append(list, scheduler.AwaitedAttempt{AttemptRef: scheduler.AttemptRef{Task: loop}, Left: int64(wait - silence)})
+			list = append(list, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: loop}, Left: int64(wait - silence)})
 		}
 	}
 	return list
@@ -252,7 +253,7 @@ func (v *review) awaitedStretches(w *scheduler.Worker, x *Session, k *contact) (
 
 // withinTimeout shortens a wait, so that it ends a lease after the timeout of the attempt. The timeout
 // of a job's task applies to each of its inputs, so the leader does not know its end.
-func (v *review) withinTimeout(t *scheduler.TaskRecord, wait time.Duration) time.Duration {
+func (v *review) withinTimeout(t *record.Task, wait time.Duration) time.Duration {
 	if t.Timeout <= 0 || t.Job != "" {
 		return wait
 	}
@@ -261,7 +262,7 @@ func (v *review) withinTimeout(t *scheduler.TaskRecord, wait time.Duration) time
 
 // stillSilent gives up the attempts of a silent worker whose time is over, and saves the time of the
 // others. x is nil, unless the worker has connected and fallen silent again.
-func (v *review) stillSilent(w *scheduler.Worker, x *Session) {
+func (v *review) stillSilent(w *record.Worker, x *Session) {
 	k := v.patience.contact(incarnation{w.ID, w.Incarnation})
 	if k.proposed {
 		return
@@ -270,7 +271,7 @@ func (v *review) stillSilent(w *scheduler.Worker, x *Session) {
 		x.giveUp()
 		delete(v.sessions, w.ID)
 	}
-	c := &scheduler.WorkerSilent{WorkerLost: scheduler.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Guess: true}}
+	c := &record.WorkerSilent{WorkerLost: record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Guess: true}}
 	before, waited := v.s.Awaited(w), v.patience.now-k.savedAt
 	switch {
 	case v.dead(w, x):
@@ -301,20 +302,20 @@ func (v *review) stillSilent(w *scheduler.Worker, x *Session) {
 
 // connected brings the state up to date with a worker that has a session, and tells the worker when
 // the state has its limit.
-func (v *review) connected(w *scheduler.Worker, x *Session) {
+func (v *review) connected(w *record.Worker, x *Session) {
 	x.lease = v.timesOf(w, x).Lease
 	if x.patience > 0 && x.patience == w.Patience && !x.granted {
 		x.granted = true
 		x.link.Push(&api.Instruction{Do: &api.Instruction_Patience{Patience: w.Patience}})
 	}
-	x.resent = slices.DeleteFunc(x.resent, func(a scheduler.AttemptRef) bool {
+	x.resent = slices.DeleteFunc(x.resent, func(a record.AttemptRef) bool {
 		return x.assigned[a.Task] != a.Number || !v.s.IsLive(a.Task) || v.logTime-v.s.Task(a.Task).Began() <= int64(minEntryGap)
 	})
 	if !w.Silent() && w.Patience == x.patience && len(x.resent) == 0 {
 		return
 	}
 	if k := v.patience.contact(incarnation{w.ID, w.Incarnation}); !k.proposed {
-		v.propose(k, &scheduler.WorkerHeard{Worker: w.ID, Incarnation: w.Incarnation, Patience: x.patience, Resent: x.resent})
+		v.propose(k, &record.WorkerHeard{Worker: w.ID, Incarnation: w.Incarnation, Patience: x.patience, Resent: x.resent})
 		x.resent = nil
 	}
 }
@@ -333,7 +334,7 @@ func (v *review) recordTime() {
 		for _, t := range v.s.Assigned(w.ID) {
 			if age := time.Duration(v.s.Clock - t.Began()); age < limitOf(w) && time.Duration(v.logTime-v.s.Clock) >= entryGap(age) {
 				p.ticking = true
-				v.out = append(v.out, &scheduler.Tick{})
+				v.out = append(v.out, &record.Tick{})
 				return
 			}
 		}
@@ -360,22 +361,22 @@ func (x *Session) recordTrouble(now time.Time, unanswered bool) {
 // sessionPatience is the part of a Session that decides on a wait for its attempts.
 type sessionPatience struct {
 	lease       time.Duration
-	patience    int64                  // from the Hello, within the limits of the state
-	granted     bool                   // the worker knows that the state has its patience
-	resent      []scheduler.AttemptRef // attempts that the worker lacked when it connected
-	lastContact time.Time              // like lastMessage, but a suspension does not move it
-	troubledAt  time.Time              // see recordTrouble
-	hungUp      bool                   // the worker's process has ended
+	patience    int64               // from the Hello, within the limits of the state
+	granted     bool                // the worker knows that the state has its patience
+	resent      []record.AttemptRef // attempts that the worker lacked when it connected
+	lastContact time.Time           // like lastMessage, but a suspension does not move it
+	troubledAt  time.Time           // see recordTrouble
+	hungUp      bool                // the worker's process has ended
 }
 
 func (r *Roster) newPatience(s *scheduler.State, h *api.Hello, now time.Time) sessionPatience {
-	p := sessionPatience{lease: r.times.Lease, patience: min(max(h.Patience, 0), scheduler.MaxPatience), lastContact: now}
-	held := make(map[scheduler.AttemptRef]bool, len(h.Holds))
+	p := sessionPatience{lease: r.times.Lease, patience: min(max(h.Patience, 0), record.MaxPatience), lastContact: now}
+	held := make(map[record.AttemptRef]bool, len(h.Holds))
 	for _, a := range h.Holds {
-		held[scheduler.AttemptRef{Task: a.Task, Number: a.Attempt}] = true
+		held[record.AttemptRef{Task: a.Task, Number: a.Attempt}] = true
 	}
 	for _, t := range s.Assigned(h.Worker) {
-		if a := (scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}); !held[a] {
+		if a := (record.AttemptRef{Task: t.ID, Number: t.Attempt}); !held[a] {
 			p.resent = append(p.resent, a)
 		}
 	}

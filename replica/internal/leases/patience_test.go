@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const reviewEvery = 250 * time.Millisecond
@@ -23,16 +23,16 @@ type waiting struct {
 func startWaiting(t *testing.T, hello *api.Hello, timeout time.Duration) *waiting {
 	w := &waiting{leader: newLeader(t), hello: hello}
 	hello.Worker, hello.Incarnation = "w", 1
-	w.commit(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2, Has: hello.Has, Node: hello.Node})
+	w.commit(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2, Has: hello.Has, Node: hello.Node})
 	_, w.session = w.attach(hello)
-	w.commit(&scheduler.Submit{ID: "long", Kind: scheduler.Run, Timeout: int64(timeout), Options: &scheduler.TaskOptions{Needs: hello.Has}})
+	w.commit(&record.Submit{ID: "long", Kind: record.Run, Timeout: int64(timeout), Options: &record.TaskOptions{Needs: hello.Has}})
 	hello.Holds = []*api.AttemptRef{attemptRef("long", 1)}
 	hello.Began = hello.Holds
 	w.session.RecordMessage(&api.FromWorker{Began: hello.Began}, w.now)
 	return w
 }
 
-func (w *waiting) commit(c scheduler.Command) {
+func (w *waiting) commit(c record.Command) {
 	w.t.Helper()
 	w.entries++
 	w.s.Advance(w.now.UnixNano())
@@ -64,7 +64,7 @@ func (w *waiting) elect(after time.Duration) {
 
 func (w *waiting) runs() bool {
 	t := w.s.Task("long")
-	return t.State == scheduler.Running && t.Attempt == 1
+	return t.State == record.Running && t.Attempt == 1
 }
 
 // wantWait checks the further silence after which the task loses its attempt.
@@ -162,7 +162,7 @@ func TestSilentWorkerReturns(t *testing.T) {
 	w.pass(10*time.Minute, true)
 	for range 3 { // each silence has its own time
 		w.pass(4*time.Minute, false)
-		w.commit(&scheduler.Submit{ID: w.now.Format("t150405"), Kind: scheduler.Run})
+		w.commit(&record.Submit{ID: w.now.Format("t150405"), Kind: record.Run})
 		if silent := w.s.Worker("w"); !silent.Silent() || silent.Assigned() != 1 {
 			t.Fatalf("the worker is %+v", silent)
 		}
@@ -215,13 +215,13 @@ func TestNoWaitForDeadWorkers(t *testing.T) {
 			w.pass(age/2, false)
 			w.r.NodeEnded = func(node string) bool { return node == "n" }
 		}, 0},
-		"drained before": {&api.Hello{}, func(w *waiting) { w.commit(&scheduler.DrainWorker{Worker: "w", Drain: true}) }, times.Lease},
+		"drained before": {&api.Hello{}, func(w *waiting) { w.commit(&record.DrainWorker{Worker: "w", Drain: true}) }, times.Lease},
 		"drained in its own allocation": {&api.Hello{Has: []string{"label:slurm-allocation=own"}}, func(w *waiting) {
-			w.commit(&scheduler.DrainWorker{Worker: "w", Drain: true})
+			w.commit(&record.DrainWorker{Worker: "w", Drain: true})
 		}, age},
 		"drained later": {&api.Hello{}, func(w *waiting) {
 			w.pass(age/2, false)
-			w.commit(&scheduler.DrainWorker{Worker: "w", Drain: true})
+			w.commit(&record.DrainWorker{Worker: "w", Drain: true})
 		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -235,13 +235,13 @@ func TestNoWaitForDeadWorkers(t *testing.T) {
 
 func TestWaitForDrainedWorkers(t *testing.T) {
 	const age = time.Minute
-	drain := &scheduler.OrderWorker{Worker: "w", Order: scheduler.OrderDrain}
+	drain := &record.OrderWorker{Worker: "w", Order: record.OrderDrain}
 	for name, c := range map[string]struct {
 		event func(*waiting)
 		want  time.Duration
 	}{
 		"by an operator": {func(w *waiting) { w.commit(drain) }, age},
-		"by itself":      {func(w *waiting) { w.commit(&scheduler.DrainWorker{Worker: "w", Drain: true}) }, times.Lease},
+		"by itself":      {func(w *waiting) { w.commit(&record.DrainWorker{Worker: "w", Drain: true}) }, times.Lease},
 		"again while silent": {func(w *waiting) {
 			w.commit(drain)
 			w.pass(age/2, false)
@@ -277,9 +277,9 @@ func TestWorkersHaveALeaseAfterASuspension(t *testing.T) {
 func TestLossBetweenRegistrationAndSession(t *testing.T) {
 	w := startWaiting(t, &api.Hello{}, 0)
 	w.r.EndPreviousSession(w.hello)
-	up := &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2}
-	w.commit(&scheduler.WorkerLost{Worker: "w", Incarnation: 1})
-	w.commit(&scheduler.SetQueue{Name: scheduler.DefaultQueue, Paused: new(true)})
+	up := &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2}
+	w.commit(&record.WorkerLost{Worker: "w", Incarnation: 1})
+	w.commit(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
 	w.commit(up)
 	if _, err := w.r.Open(w.s, w.hello, nil, w.now); !errors.Is(err, ErrGivenUp) {
 		t.Errorf("the session opens with %v", err)
@@ -304,14 +304,14 @@ func TestWaitGrowsWithTheAgeOfAStretch(t *testing.T) {
 	} {
 		w := &waiting{leader: newLeader(t)}
 		has := []string{"level:10", "level:9"}
-		w.commit(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2, Has: has})
+		w.commit(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2, Has: has})
 		_, w.session = w.attach(&api.Hello{Worker: "w", Incarnation: 1, Has: has, Patience: int64(c.patience)})
-		w.commit(&scheduler.OpenStep{ID: "l", Group: []string{"c"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &scheduler.Submit{Kind: scheduler.Run}})
+		w.commit(&record.OpenStep{ID: "l", Group: []string{"c"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &record.Submit{Kind: record.Run}})
 		for _, took := range []time.Duration{0, c.age} {
 			w.pass(took, true)
 			part := w.s.Head("c")
-			w.commit(&scheduler.Complete{Task: part.ID, Attempt: part.Attempt, Worker: "w", Incarnation: 1, Epoch: part.Epoch,
-				BaseVersion: w.s.Namespace("c").Version, Status: scheduler.Success, Stretch: w.s.DraftOf(part).Stretch})
+			w.commit(&record.Complete{Task: part.ID, Attempt: part.Attempt, Worker: "w", Incarnation: 1, Epoch: part.Epoch,
+				BaseVersion: w.s.Namespace("c").Version, Status: record.Success, Stretch: w.s.DraftOf(part).Stretch})
 		}
 		began := w.now
 		for w.s.Worker("w") != nil && w.now.Sub(began) < time.Hour {

@@ -12,6 +12,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/work/mapjob"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // pageLimits bound one page of products, and with it the time for which the leader holds the lock of its state.
@@ -27,13 +28,13 @@ var (
 )
 
 // feedsOf returns api.Assign.Feeds.
-func feedsOf(s *scheduler.State, t *scheduler.TaskRecord) (feeds []*api.Feed) {
+func feedsOf(s *scheduler.State, t *record.Task) (feeds []*api.Feed) {
 	if !s.Pipelines.IsOpenStage(t.Job) {
 		return nil
 	}
 	t = s.Task(t.ID) // the record of a second attempt does not tell a subtask from an input
 	for i, earlier := range s.Pipelines.EarlierOf(t) {
-		if earlier.Use == scheduler.AfterAll {
+		if earlier.Use == record.AfterAll {
 			break
 		}
 		feed := describeFeed(s, t, earlier)
@@ -47,10 +48,10 @@ func feedsOf(s *scheduler.State, t *scheduler.TaskRecord) (feeds []*api.Feed) {
 }
 
 // describeFeed returns a feed without its products.
-func describeFeed(s *scheduler.State, t *scheduler.TaskRecord, earlier scheduler.EarlierJob) *api.Feed {
+func describeFeed(s *scheduler.State, t *record.Task, earlier record.EarlierJob) *api.Feed {
 	span := t.InputSpan()
 	feed := &api.Feed{Job: earlier.ID, Created: earlier.Created, First: span.First, Count: span.Count}
-	if earlier.Use != scheduler.FromAll {
+	if earlier.Use != record.FromAll {
 		return feed
 	}
 	stage, j := s.Job(t.Job), s.Job(earlier.ID)
@@ -67,7 +68,7 @@ func (x *Session) Products(s *scheduler.State, q *api.ProductRequest) []*api.Pro
 		return nil
 	}
 	earlier := s.Pipelines.EarlierOf(t)
-	if uint64(q.Feed) >= uint64(len(earlier)) || earlier[q.Feed].Use == scheduler.AfterAll {
+	if uint64(q.Feed) >= uint64(len(earlier)) || earlier[q.Feed].Use == record.AfterAll {
 		return nil
 	}
 	feed := describeFeed(s, t, earlier[q.Feed])
@@ -78,7 +79,7 @@ func (x *Session) Products(s *scheduler.State, q *api.ProductRequest) []*api.Pro
 }
 
 // readPage returns the products of a feed from a position on. It has at least one, unless the feed ends before.
-func readPage(s *scheduler.State, t *scheduler.TaskRecord, index int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
+func readPage(s *scheduler.State, t *record.Task, index int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
 	p := page{left: limits}
 	next, end := first, feed.First+feed.Count
 	if feed.All && s.Job(feed.Job).Spawned > 0 && next < end {
@@ -107,16 +108,16 @@ type page struct {
 
 	// The last task that has been read. A batch comes again after the retry of one of its inputs.
 	batch, single readTask
-	last          *scheduler.TaskRecord // of the last range; nil if that has an error
+	last          *record.Task // of the last range; nil if that has an error
 }
 
 type readTask struct {
-	task    *scheduler.TaskRecord
+	task    *record.Task
 	outcome *api.Outcome // nil if it is unreadable
 }
 
 // isFull reports whether the page ends before a product of a task.
-func (p *page) isFull(t *scheduler.TaskRecord) bool {
+func (p *page) isFull(t *record.Task) bool {
 	isRead := t == p.batch.task || t == p.single.task
 	mayReadMore := p.left.tasks > 0 && p.left.read > 0
 	return p.left.bytes <= 0 || (!isRead && !mayReadMore)
@@ -125,7 +126,7 @@ func (p *page) isFull(t *scheduler.TaskRecord) bool {
 // rangeBytes estimates the size of a range without its results, manifests and texts.
 const rangeBytes = 24
 
-func (p *page) add(x scheduler.Product) {
+func (p *page) add(x record.Product) {
 	o := p.read(x.Task)
 	switch {
 	case x.Skip != "":
@@ -149,7 +150,7 @@ func (p *page) add(x scheduler.Product) {
 }
 
 // begin adds an empty range for the task of a product.
-func (p *page) begin(x scheduler.Product, o *api.Outcome) {
+func (p *page) begin(x record.Product, o *api.Outcome) {
 	t := x.Task
 	r := &api.ProductRange{Results: &api.Outcome{}, Files: transfer.EncodeManifest(t.OutputFiles())}
 	r.IsOutput = t.Options != nil && t.Options.Work == string(kinds.Command)
@@ -173,7 +174,7 @@ func (p *page) addError(e *api.TaskError) {
 }
 
 // read returns the outcome of a task, or nil if it is unreadable.
-func (p *page) read(t *scheduler.TaskRecord) *api.Outcome {
+func (p *page) read(t *record.Task) *api.Outcome {
 	known := &p.single
 	if t.InputSpan().Count > 1 {
 		known = &p.batch

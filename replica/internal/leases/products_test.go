@@ -13,7 +13,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/work/mapjob"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // submitBatch submits a task of a map as the leader's service does.
@@ -33,10 +33,10 @@ func (l *leader) submitBatch(job string, first, count int) string {
 func resultAt(position, bytesEach int) []byte { return fmt.Appendf(nil, `"%0*d"`, bytesEach, position) }
 
 // withStage returns a leader whose job a has succeeded on the worker "old", and whose job b follows it with one task.
-func withStage(t *testing.T, use scheduler.Use, tasks, batch, bytesEach int) *leader {
+func withStage(t *testing.T, use record.Use, tasks, batch, bytesEach int) *leader {
 	l := newLeader(t)
-	l.step(&scheduler.WorkerUp{Worker: "old", Incarnation: 1, Slots: 1, Has: []string{"level:11"}})
-	l.step(&scheduler.OpenJob{ID: "a"})
+	l.step(&record.WorkerUp{Worker: "old", Incarnation: 1, Slots: 1, Has: []string{"level:11"}})
+	l.step(&record.OpenJob{ID: "a"})
 	for first := 0; first < tasks*batch; first += batch {
 		o := &api.Outcome{}
 		for i := range batch {
@@ -44,20 +44,20 @@ func withStage(t *testing.T, use scheduler.Use, tasks, batch, bytesEach int) *le
 		}
 		outcome, _ := proto.Marshal(o)
 		id := l.submitBatch("a", first, batch)
-		l.step(&scheduler.Complete{Task: id, Attempt: 1, Worker: "old", Incarnation: 1, Status: scheduler.Success, Outcome: outcome, InputsDone: uint64(batch)})
+		l.step(&record.Complete{Task: id, Attempt: 1, Worker: "old", Incarnation: 1, Status: record.Success, Outcome: outcome, InputsDone: uint64(batch)})
 	}
-	l.step(&scheduler.SealJob{ID: "a", Total: uint64(tasks), Inputs: uint64(tasks * batch)})
-	l.step(&scheduler.OpenJob{ID: "b", Earlier: []scheduler.EarlierJob{{ID: "a", Use: use}}})
+	l.step(&record.SealJob{ID: "a", Total: uint64(tasks), Inputs: uint64(tasks * batch)})
+	l.step(&record.OpenJob{ID: "b", Earlier: []record.EarlierJob{{ID: "a", Use: use}}})
 	l.submitBatch("b", 0, 1)
-	l.step(&scheduler.SealJob{ID: "b", Total: 1, Inputs: map[bool]uint64{true: uint64(tasks * batch), false: 1}[use == scheduler.FromEach]})
+	l.step(&record.SealJob{ID: "b", Total: 1, Inputs: map[bool]uint64{true: uint64(tasks * batch), false: 1}[use == record.FromEach]})
 	return l
 }
 
 func TestOnlyNewWorkersGetProducts(t *testing.T) {
-	if task := withStage(t, scheduler.AfterAll, 1, 1, 1).s.Task("b.0"); task.Worker != "old" {
+	if task := withStage(t, record.AfterAll, 1, 1, 1).s.Task("b.0"); task.Worker != "old" {
 		t.Errorf("a task without products is %v", task.State)
 	}
-	l := withStage(t, scheduler.FromEach, 1, 1, 1)
+	l := withStage(t, record.FromEach, 1, 1, 1)
 	task := l.s.Task("b.0")
 	if why := fmt.Sprint(l.s.WaitReasons().Of(task)); task.Worker != "" || !strings.Contains(why, "upgrade a worker") {
 		t.Fatalf("the task has the worker %q, and waits for %s", task.Worker, why)
@@ -70,14 +70,14 @@ func TestOnlyNewWorkersGetProducts(t *testing.T) {
 }
 
 func (l *leader) attachNew() *Session {
-	l.step(&scheduler.WorkerUp{Worker: "new", Incarnation: 1, Slots: 1, Has: []string{kinds.LevelCapability(kinds.ProductsLevel)}})
+	l.step(&record.WorkerUp{Worker: "new", Incarnation: 1, Slots: 1, Has: []string{kinds.LevelCapability(kinds.ProductsLevel)}})
 	_, x := l.attach(&api.Hello{Worker: "new", Incarnation: 1})
 	return x
 }
 
 func TestPagesAreBounded(t *testing.T) {
 	for _, c := range []struct{ tasks, batch, bytesEach int }{{2, 1, 1}, {requestedPage.tasks + 20, 1, 1}, {8, 4096, 100}} {
-		l := withStage(t, scheduler.FromAll, c.tasks, c.batch, c.bytesEach)
+		l := withStage(t, record.FromAll, c.tasks, c.batch, c.bytesEach)
 		x := l.attachNew()
 		feed := feedsOf(l.s, l.s.Task("b.0"))[0]
 		page, limits, next := feed.Products, assignedPage, 0

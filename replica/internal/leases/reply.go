@@ -7,10 +7,11 @@ import (
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // addTies tells the worker of a method whether its task is a request or a reply.
-func addTies(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
+func addTies(s *scheduler.State, t *record.Task, a *api.Assign) {
 	_, request, reply := t.Ties()
 	a.IsRequest = reply != ""
 	if request != "" {
@@ -23,9 +24,9 @@ func requestEnd(s *scheduler.State, id string) *api.RequestEnd {
 	switch t := s.Task(id); {
 	case t == nil: // the scheduler keeps any other request for its reply
 		return &api.RequestEnd{Request: id, Error: "it did not succeed, and was removed", Unanswered: true}
-	case t.State == scheduler.Succeeded:
+	case t.State == record.Succeeded:
 		return &api.RequestEnd{Request: id}
-	case t.State == scheduler.Cancelled:
+	case t.State == record.Cancelled:
 		return &api.RequestEnd{Request: id, Error: "it was cancelled", Unanswered: true}
 	default:
 		e := apiconv.Task(t).Error
@@ -34,9 +35,9 @@ func requestEnd(s *scheduler.State, id string) *api.RequestEnd {
 }
 
 // copyTies adds the named timers and the replies of a report to its command.
-func copyTies(to *scheduler.Complete, from *api.Complete) {
+func copyTies(to *record.Complete, from *api.Complete) {
 	to.Replies = from.Replies
 	for _, x := range from.Timers {
-		to.Timers = append(to.Timers, scheduler.TimerChange{Name: x.GetName(), Task: x.GetTask()})
+		to.Timers = append(to.Timers, record.TimerChange{Name: x.GetName(), Task: x.GetTask()})
 	}
 }

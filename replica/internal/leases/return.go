@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The attempts of a lost worker can continue when it returns. Until then nothing may tell the worker that they are void: an
@@ -15,19 +16,19 @@ import (
 var ErrStopped = errors.New("an operator has stopped this worker")
 
 // maxHeld limits the attempts that a worker can resume, and with them the size of its WorkerUp.
-const maxHeld = 4 * scheduler.MaxSlots
+const maxHeld = 4 * record.MaxSlots
 
 // Held returns WorkerUp.Held for a Hello.
-func Held(h *api.Hello) (held []scheduler.AttemptRef) {
+func Held(h *api.Hello) (held []record.AttemptRef) {
 	for _, a := range h.Began[:min(len(h.Began), maxHeld)] {
-		held = append(held, scheduler.AttemptRef{Task: a.GetTask(), Number: a.GetAttempt()})
+		held = append(held, record.AttemptRef{Task: a.GetTask(), Number: a.GetAttempt()})
 	}
 	return held
 }
 
 // lostSinceHello reports whether a worker has lost an attempt after its WorkerUp, so that it needs another one.
 func lostSinceHello(s *scheduler.State, h *api.Hello) bool {
-	return slices.ContainsFunc(Held(h), func(a scheduler.AttemptRef) bool {
+	return slices.ContainsFunc(Held(h), func(a record.AttemptRef) bool {
 		return s.IsLive(a.Task) && s.Task(a.Task).Resumable(h.Worker, h.Incarnation, a.Number)
 	})
 }
@@ -39,7 +40,7 @@ func (x *Session) giveUp() {
 }
 
 // followRevocation tells the worker that an attempt is void, unless the attempt may still continue.
-func (x *Session) followRevocation(e *scheduler.Effect) {
+func (x *Session) followRevocation(e *record.Effect) {
 	if e.Task.Resumable(e.Worker, e.Incarnation, e.Attempt) {
 		x.giveUp()
 		return

@@ -8,6 +8,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // MaxSharedBytes limits the namespaces of one transaction together, without their large values. The
@@ -22,7 +23,7 @@ type PinnedFunc func(index uint64, names []string) *scheduler.State
 
 // sharedNamespaces returns the content of the namespaces of a transaction, or names the attempt from which
 // the worker gets it.
-func (x *Session) sharedNamespaces(s *scheduler.State, t *scheduler.TaskRecord) *api.Shared {
+func (x *Session) sharedNamespaces(s *scheduler.State, t *record.Task) *api.Shared {
 	out := &api.Shared{Own: t.Namespace, InAdvance: t.InAdvance()}
 	if before := t.Predecessor(); before != nil {
 		out.Follows = &api.AttemptRef{Task: before.ID, Attempt: before.Attempt}
@@ -57,7 +58,7 @@ func (x *Session) sharedNamespaces(s *scheduler.State, t *scheduler.TaskRecord) 
 
 // itemsSince returns the items of a namespace that have changed after a version.
 func itemsSince(s *scheduler.State, name string, version uint64) (items []*api.Item) {
-	s.StoredItems(name, version, func(it scheduler.Item, v uint64) {
+	s.StoredItems(name, version, func(it record.Item, v uint64) {
 		items = append(items, &api.Item{Key: it.Key, Value: it.Value, Version: v, Parts: transfer.EncodeManifest(it.Manifest)})
 	})
 	return items

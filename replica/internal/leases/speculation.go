@@ -3,7 +3,8 @@ package leases
 import (
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // speculateEvery is the time between two searches for stragglers, and for second attempts that must give way. Each
@@ -28,25 +29,25 @@ func (v *review) speculate() {
 	}
 	commands := v.missingHosts()
 	if searches && len(commands) == 0 && v.s.SpeculationDue(v.logTime) {
-		commands = append(commands, &scheduler.Speculate{})
+		commands = append(commands, &record.Speculate{})
 	}
 	x.proposed = len(commands)
 	v.out = append(v.out, commands...)
 }
 
 // missingHosts returns the commands that tell the state the hosts and drain timeouts of the connected workers.
-func (v *review) missingHosts() (commands []scheduler.Command) {
+func (v *review) missingHosts() (commands []record.Command) {
 	for _, w := range v.s.Workers() {
 		x := v.sessionOf(w)
 		if x == nil {
 			continue
 		}
 		var drainTimeout int64
-		if v.s.Level >= scheduler.RequestedStores {
+		if v.s.Level >= since.RequestedStores {
 			drainTimeout = x.drainTimeout
 		}
 		if x.host != w.Host || drainTimeout != w.DrainTimeout {
-			commands = append(commands, &scheduler.WorkerHost{Worker: w.ID, Incarnation: w.Incarnation, Host: x.host, DrainTimeout: drainTimeout})
+			commands = append(commands, &record.WorkerHost{Worker: w.ID, Incarnation: w.Incarnation, Host: x.host, DrainTimeout: drainTimeout})
 		}
 	}
 	return commands

@@ -5,9 +5,10 @@ import (
 
 	"farm/internal/work/wave"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-// In a sprint, the rounds of a loop run outside the log (scheduler/steps_sprint.go). The leader is then a
+// In a sprint, the rounds of a loop run outside the log (scheduler/internal/loops/fastpath.go). The leader is then a
 // barrier and a switch: for each wave it sends one batch to each worker with calls, awaits one answer from
 // each, and sorts their letters into the next batches. It runs no rule of tasks. Whatever is unusual ends
 // the sprint, and the log continues from its last wave.
@@ -33,7 +34,7 @@ const (
 	// wave returns to the log, whose limits stop an exchange that grows without end.
 	maxWaveLetters = 500_000
 	// lastWave is the last wave that a sprint runs in one round. The log then refuses a longer chain of messages.
-	lastWave = scheduler.MaxMessageDepth - 1
+	lastWave = record.MaxMessageDepth - 1
 )
 
 // sprintStage is the progress of a sprint on this leader.
@@ -49,9 +50,9 @@ const (
 
 // sprint is the leader's side of a sprint.
 type sprint struct {
-	scheduler.SprintInfo // from the last look at the state
-	table                *sprintTable
-	stage                sprintStage
+	record.SprintInfo // from the last look at the state
+	table             *sprintTable
+	stage             sprintStage
 
 	holders  []*holder
 	holderOf []*holder // by position
@@ -173,7 +174,7 @@ func (p *sprint) isValid(h *holder, a *wave.Answer) bool {
 		}
 	}
 	for _, n := range a.Notes {
-		if !isOwn(n.Position) || len(n.Outcome) > scheduler.MaxOutcome {
+		if !isOwn(n.Position) || len(n.Outcome) > record.MaxOutcome {
 			return false
 		}
 	}
@@ -235,7 +236,7 @@ func (p *sprint) checkWave(now time.Time) {
 
 // end gives the present wave back to the log. The workers learn that from their reporting tasks.
 func (p *sprint) end(now time.Time) {
-	e := &scheduler.SprintEnd{Wave: p.place.Wave, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == wave.FullWave}
+	e := &record.SprintEnd{Wave: p.place.Wave, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == wave.FullWave}
 	for _, h := range p.holders {
 		if h.unheard != nil {
 			e.Unheard = append(e.Unheard, h.worker)

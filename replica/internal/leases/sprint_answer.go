@@ -8,7 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/wire"
 	"farm/internal/work/wave"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxLostReason is the greatest length of wave.Answer.Lost in a command, in characters.
@@ -27,8 +27,8 @@ type arrivingAnswer struct {
 //
 // Copying and decoding can take long. So the caller must not hold the lock that guards the Roster, and passes it
 // instead. Only one goroutine for each session may call ReceivePieces.
-func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]scheduler.Command, error) {
-	var out []scheduler.Command
+func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]record.Command, error) {
+	var out []record.Command
 	for _, piece := range pieces {
 		if piece.GetRest() > maxAnswer {
 			return out, wave.ErrPieces
@@ -74,7 +74,7 @@ func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
 
 // admitAnswer gets the first of several pieces. It reserves the memory for their answer, or lets the leader skip it.
 // It returns the command that this makes due, or nil.
-func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *scheduler.AdvanceSprint {
+func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.AdvanceSprint {
 	place := wave.ReadPlace(wire.NewReader(first.Data))
 	p, h := x.sprintOf(place.Sprint)
 	if p == nil || !p.awaits(h, place) {
@@ -103,7 +103,7 @@ func (x *Session) sprintOf(number uint64) (*sprint, *holder) {
 }
 
 // handleAnswer returns the command that an answer makes due, or nil.
-func (x *Session) handleAnswer(a *wave.Answer, size int, now time.Time) *scheduler.AdvanceSprint {
+func (x *Session) handleAnswer(a *wave.Answer, size int, now time.Time) *record.AdvanceSprint {
 	x.sprints.now = now
 	p, h := x.sprintOf(a.Sprint)
 	switch {

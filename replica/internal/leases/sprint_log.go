@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/work/wave"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A sprint has at most one command on its way, and repeats that command after an error. So its notes reach
@@ -24,14 +24,14 @@ const (
 
 // sprintNews has the facts about a sprint that the log lacks.
 type sprintNews struct {
-	notes     []scheduler.SprintNote
+	notes     []record.SprintNote
 	noteBytes int // a part of sprintTable.used; includes the notes in command
 	letters   uint64
 	slowest   time.Duration
-	end       *scheduler.SprintEnd
+	end       *record.SprintEnd
 	lost      string
 
-	command    *scheduler.AdvanceSprint // the last one, until the log has it
+	command    *record.AdvanceSprint // the last one, until the log has it
 	isProposed bool
 	serial     uint64 // of the last command, like round and toldAt
 	round      uint64
@@ -40,21 +40,21 @@ type sprintNews struct {
 
 func (n *sprintNews) isBacklogged() bool { return n.noteBytes >= backlogNoteBytes }
 
-func sizeOfNote(n scheduler.SprintNote) int { return wave.Note{Outcome: n.Outcome}.Size() }
+func sizeOfNote(n record.SprintNote) int { return wave.Note{Outcome: n.Outcome}.Size() }
 
 // keepNotes keeps the notes of an answer for the log. The memory of that answer includes them.
 func (p *sprint) keepNotes(notes []wave.Note) {
 	n := &p.news
 	for _, note := range notes {
 		outcome := bytes.Clone(note.Outcome) // or it would keep the letters in memory
-		n.notes = append(n.notes, scheduler.SprintNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Wave == 0, Outcome: outcome})
+		n.notes = append(n.notes, record.SprintNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Wave == 0, Outcome: outcome})
 		n.noteBytes += note.Size()
 		p.receivedBytes -= note.Size()
 	}
 }
 
 // nextCommand returns a command that the caller must propose, or nil.
-func (p *sprint) nextCommand(now time.Time) *scheduler.AdvanceSprint {
+func (p *sprint) nextCommand(now time.Time) *record.AdvanceSprint {
 	n := &p.news
 	if n.isProposed || p.stage == ended {
 		return nil
@@ -72,10 +72,10 @@ func (p *sprint) nextCommand(now time.Time) *scheduler.AdvanceSprint {
 }
 
 // takeNews moves the news into a command. The end and the loss wait for the last notes.
-func (p *sprint) takeNews(now time.Time) *scheduler.AdvanceSprint {
+func (p *sprint) takeNews(now time.Time) *record.AdvanceSprint {
 	n := &p.news
 	n.serial, n.round, n.toldAt = n.serial+1, p.place.Round, now
-	c := &scheduler.AdvanceSprint{Loop: p.Loop, Sprint: p.Number, Serial: n.serial, Round: n.round, Letters: n.letters, Slowest: int64(n.slowest)}
+	c := &record.AdvanceSprint{Loop: p.Loop, Sprint: p.Number, Serial: n.serial, Round: n.round, Letters: n.letters, Slowest: int64(n.slowest)}
 	n.letters, n.slowest = 0, 0
 	count := 0
 	for size := 0; count < len(n.notes); count++ {
@@ -93,7 +93,7 @@ func (p *sprint) takeNews(now time.Time) *scheduler.AdvanceSprint {
 }
 
 // commandReviewed receives the outcome of a command from nextCommand.
-func (t *sprintTable) commandReviewed(c *scheduler.AdvanceSprint, err error) {
+func (t *sprintTable) commandReviewed(c *record.AdvanceSprint, err error) {
 	p := t.byNumber[c.Sprint]
 	if p == nil || p.news.command != c {
 		return

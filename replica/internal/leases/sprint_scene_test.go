@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/wave"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // sprintScene is a leader with the loop "l" of nine rounds. Its members c0, c1 and c2 are on the workers w0, w1 and w2,
@@ -18,7 +18,7 @@ type sprintScene struct {
 	*leader
 	workers  [3]*sprintWorker
 	number   uint64
-	commands []scheduler.Command // proposed, and not applied yet
+	commands []record.Command // proposed, and not applied yet
 }
 
 // sprintWorker records the batches on a stream, and the tasks that report a sprint.
@@ -58,11 +58,11 @@ func newOpeningScene(t *testing.T) *sprintScene {
 	s.s.Advance(s.now.UnixNano())
 	for i := range s.workers {
 		name := fmt.Sprint("w", i)
-		s.step(&scheduler.WorkerUp{Worker: name, Node: name, Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})
+		s.step(&record.WorkerUp{Worker: name, Node: name, Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})
 		s.connect(i)
 	}
 	s.review()
-	s.step(&scheduler.OpenStep{ID: "l", Group: []string{"c0", "c1", "c2"}, Rounds: 9, StoreEvery: int64(time.Minute), Task: &scheduler.Submit{Kind: scheduler.Run}})
+	s.step(&record.OpenStep{ID: "l", Group: []string{"c0", "c1", "c2"}, Rounds: 9, StoreEvery: int64(time.Minute), Task: &record.Submit{Kind: record.Run}})
 	s.succeed()
 	return s
 }
@@ -91,7 +91,7 @@ func (s *sprintScene) succeed() {
 		t := s.s.Head(fmt.Sprint("c", i))
 		d := s.s.DraftOf(t)
 		s.number = max(s.number, d.OpensSprint)
-		s.step(&scheduler.Complete{Task: t.ID, Attempt: t.Attempt, Worker: fmt.Sprint("w", i), Incarnation: 1, Status: scheduler.Success, Epoch: t.Epoch,
+		s.step(&record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: fmt.Sprint("w", i), Incarnation: 1, Status: record.Success, Epoch: t.Epoch,
 			BaseVersion: s.s.Namespace(t.Namespace).Version, Stretch: d.Stretch, Draft: d.Count, Duration: int64(time.Second / 2)})
 	}
 }
@@ -144,7 +144,7 @@ func (s *sprintScene) review() {
 		w.session.RecordMessage(&api.FromWorker{}, s.now)
 	}
 	for _, c := range s.r.Review(s.s, s.now, s.now.UnixNano()) {
-		if _, isOfSprint := c.(*scheduler.AdvanceSprint); isOfSprint {
+		if _, isOfSprint := c.(*record.AdvanceSprint); isOfSprint {
 			s.commands = append(s.commands, c)
 		}
 	}
@@ -156,9 +156,9 @@ func (s *sprintScene) wait(d time.Duration) {
 }
 
 // commit applies the proposed commands and those that follow from them, and returns the last one.
-func (s *sprintScene) commit() (last *scheduler.AdvanceSprint) {
+func (s *sprintScene) commit() (last *record.AdvanceSprint) {
 	for len(s.commands) > 0 {
-		last, s.commands = s.commands[0].(*scheduler.AdvanceSprint), s.commands[1:]
+		last, s.commands = s.commands[0].(*record.AdvanceSprint), s.commands[1:]
 		s.s.Advance(s.now.UnixNano())
 		s.s.Step(last)
 		s.r.SendEffects(s.s, s.s.Effects())
@@ -185,7 +185,7 @@ func (s *sprintScene) wantSent(want string) {
 }
 
 // wantEnd checks that the log gets the end of the sprint, and that the workers then hear it. The numbers name the unheard ones.
-func (s *sprintScene) wantEnd(place, unheard string) *scheduler.SprintEnd {
+func (s *sprintScene) wantEnd(place, unheard string) *record.SprintEnd {
 	s.t.Helper()
 	if sent := s.takeSent(); strings.Contains(sent, "end") {
 		s.t.Fatalf("the workers have got %q before the log", sent)

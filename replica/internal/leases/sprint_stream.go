@@ -5,7 +5,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/wave"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // batchLink is a Link that encodes batches itself, so that large ones do not hold up the Roster. Later
@@ -42,7 +42,7 @@ func (x *Session) repeatBatches(now time.Time) {
 // tellEnd tells a worker that a sprint has ended. It does so once on each stream, before the first task that
 // reports the sprint. The last wave comes from the state, so a new leader can tell it too, and no worker hears
 // of an end that the log lacks.
-func (x *Session) tellEnd(d scheduler.Draft, round uint64) {
+func (x *Session) tellEnd(d record.Draft, round uint64) {
 	p := x.sprints.find(d.ReportsSprint)
 	p.Number, p.stage = d.ReportsSprint, ended
 	if p.toldEnd[x] {

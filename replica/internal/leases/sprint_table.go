@@ -7,6 +7,7 @@ import (
 
 	"farm/internal/work/wave"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Only the leader knows the present wave of a sprint, so a new leader cannot continue it. A leader that
@@ -111,13 +112,13 @@ func (t *sprintTable) drop(number uint64) {
 }
 
 // review is the part of Review for sprints.
-func (t *sprintTable) review(s *scheduler.State, now time.Time, logTime int64) []scheduler.Command {
+func (t *sprintTable) review(s *scheduler.State, now time.Time, logTime int64) []record.Command {
 	t.now, t.zero, t.logTime = now, now, logTime
 	t.follow(s)
 	return t.advance()
 }
 
-func (t *sprintTable) advance() (out []scheduler.Command) {
+func (t *sprintTable) advance() (out []record.Command) {
 	for _, p := range t.all() {
 		p.checkWave(t.now)
 		if c := p.nextCommand(t.now); c != nil {
@@ -129,7 +130,7 @@ func (t *sprintTable) advance() (out []scheduler.Command) {
 
 // SprintCommands is the part of Review that can follow the success of a sprint's command at once. It lets a
 // sprint with much output go on without waiting for the next review.
-func (r *Roster) SprintCommands() []scheduler.Command { return r.sprints.advance() }
+func (r *Roster) SprintCommands() []record.Command { return r.sprints.advance() }
 
 // HoldSprints ends each sprint after its present wave, and lets no new sprint begin. A call with false ends
 // the hold, and so does a change of the leadership.

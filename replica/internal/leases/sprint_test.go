@@ -13,7 +13,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/wave"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
@@ -43,7 +43,7 @@ func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
 }
 
 func TestSprintEndsWithItsRound(t *testing.T) {
-	order := func(c scheduler.Command) func(*sprintScene) wave.Answer {
+	order := func(c record.Command) func(*sprintScene) wave.Answer {
 		return func(s *sprintScene) wave.Answer {
 			s.step(c)
 			s.review()
@@ -51,11 +51,11 @@ func TestSprintEndsWithItsRound(t *testing.T) {
 		}
 	}
 	for name, cause := range map[string]func(*sprintScene) wave.Answer{
-		"stop":       order(&scheduler.ChangeStep{ID: "l", Change: scheduler.StopStep}),
-		"drain":      order(&scheduler.DrainWorker{Worker: "w1", Drain: true}),
-		"other work": order(&scheduler.Submit{ID: "read", Namespace: "c1", Kind: scheduler.Run}),
-		"last round": order(&scheduler.OpenStep{ID: "l", Group: []string{"c0", "c1", "c2"}, Rounds: 2, StoreEvery: int64(time.Minute),
-			Task: &scheduler.Submit{Kind: scheduler.Run}}),
+		"stop":       order(&record.ChangeStep{ID: "l", Change: record.StopStep}),
+		"drain":      order(&record.DrainWorker{Worker: "w1", Drain: true}),
+		"other work": order(&record.Submit{ID: "read", Namespace: "c1", Kind: record.Run}),
+		"last round": order(&record.OpenStep{ID: "l", Group: []string{"c0", "c1", "c2"}, Rounds: 2, StoreEvery: int64(time.Minute),
+			Task: &record.Submit{Kind: record.Run}}),
 		"wish of a worker": func(*sprintScene) wave.Answer { return wave.Answer{Exit: wave.AfterRound} },
 		"interval": func(s *sprintScene) wave.Answer {
 			s.now = s.now.Add(time.Minute) // without a review or a log entry
@@ -104,7 +104,7 @@ func TestSprintEndsWithItsWave(t *testing.T) {
 		"absurd count":  {answer: wave.Answer{Local: 1<<64 - 1}, isFull: true},
 		"hand-over":     {prepare: func(s *sprintScene) { s.r.HoldSprints(true) }},
 		"limit of a queue": {prepare: func(s *sprintScene) {
-			s.step(&scheduler.SetQueue{Name: scheduler.DefaultQueue, Concurrency: new(uint32(9))})
+			s.step(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))})
 			s.review()
 		}},
 		"no memory for an answer":  {prepare: limit(500 << 10), answer: wave.Answer{Letters: broadcast}, unheard: "0", isFull: true},
@@ -132,7 +132,7 @@ func TestEndlessExchangeReturnsToTheLog(t *testing.T) {
 	s.r.sprints.byNumber[s.number].place.Wave = lastWave - 1
 	s.answer(0, wave.Answer{Local: 1})
 	s.answer(0, wave.Answer{Local: 1})
-	s.wantEnd(fmt.Sprint("2.", scheduler.MaxMessageDepth-1), "")
+	s.wantEnd(fmt.Sprint("2.", record.MaxMessageDepth-1), "")
 }
 
 // Each wave is short, so without this rule the round would have no task that a person could cancel.
@@ -144,7 +144,7 @@ func TestLongRoundOfAStoppedLoopReturnsToTheLog(t *testing.T) {
 		s.answer(0, wave.Answer{Local: 1})
 	}
 	s.wantSent("run 2.1, run 2.2, run 2.3 | |")
-	s.step(&scheduler.ChangeStep{ID: "l", Change: scheduler.StopStep})
+	s.step(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.review()
 	s.answer(0, wave.Answer{Local: 1})
 	s.wantEnd("2.3", "")
@@ -157,7 +157,7 @@ func noteWith(text string) wave.Note {
 
 // output returns the first letter of each entry in the journal.
 func (s *sprintScene) output() (text string) {
-	for q := (scheduler.JournalQuery{Output: true}); ; {
+	for q := (record.JournalQuery{Output: true}); ; {
 		j := s.s.Journal("l", nil, q)
 		for _, e := range j.Output {
 			text += fmt.Sprintf("%.1s", e.Text)
@@ -247,7 +247,7 @@ func TestDoubtfulAnswerLosesTheStretch(t *testing.T) {
 		"no receiver":     {[]wave.Answer{{Letters: letters("03a")}}, invalid},
 		"own receiver":    {[]wave.Answer{{Letters: letters("00a")}}, invalid},
 		"foreign note":    {[]wave.Answer{{Notes: []wave.Note{{Position: 1}}}}, invalid},
-		"oversized note":  {[]wave.Answer{{Notes: []wave.Note{{Outcome: make([]byte, scheduler.MaxOutcome+1)}}}}, invalid},
+		"oversized note":  {[]wave.Answer{{Notes: []wave.Note{{Outcome: make([]byte, record.MaxOutcome+1)}}}}, invalid},
 		"too many voters": {[]wave.Answer{{Votes: 2}}, invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -263,7 +263,7 @@ func TestDoubtfulAnswerLosesTheStretch(t *testing.T) {
 
 func TestLostWorkerLosesTheSprint(t *testing.T) {
 	s := newSprintScene(t)
-	s.step(&scheduler.WorkerLost{Worker: "w1", Incarnation: 1})
+	s.step(&record.WorkerLost{Worker: "w1", Incarnation: 1})
 	s.review()
 	s.wantLoss("c1 was lost")
 }
@@ -278,7 +278,7 @@ func TestFailedReportAbandonsTheCallsOfOtherWorkers(t *testing.T) {
 		}
 		s.takeSent()
 		task := s.s.Head("c0")
-		s.step(&scheduler.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "w0", Incarnation: 1, Status: scheduler.Stopped, Epoch: task.Epoch,
+		s.step(&record.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "w0", Incarnation: 1, Status: record.Stopped, Epoch: task.Epoch,
 			BaseVersion: s.s.Namespace("c0").Version})
 		s.wantSent("abandon 0.0 | abandon 0.0 | abandon 0.0")
 		s.wantNoMemory()
@@ -291,7 +291,7 @@ func TestEachStreamHearsTheEndOnce(t *testing.T) {
 	s.commit()
 	s.takeSent()
 	task := s.s.Head("c0")
-	s.step(&scheduler.Return{Worker: "w0", Incarnation: 1, Attempts: []scheduler.AttemptRef{{Task: task.ID, Number: task.Attempt}}})
+	s.step(&record.Return{Worker: "w0", Incarnation: 1, Attempts: []record.AttemptRef{{Task: task.ID, Number: task.Attempt}}})
 	s.wantSent("report | |")
 }
 
@@ -407,7 +407,7 @@ func TestWavesWaitForTheLogToTakeTheirOutput(t *testing.T) {
 	s.answerAll(wave.Answer{Notes: notes})
 	s.review()
 	s.wantSent("| |")
-	if c := s.commands[0].(*scheduler.AdvanceSprint); len(s.commands) != 1 || len(c.Notes) != 1 {
+	if c := s.commands[0].(*record.AdvanceSprint); len(s.commands) != 1 || len(c.Notes) != 1 {
 		t.Fatalf("it proposes %d commands, and the first has %d notes", len(s.commands), len(c.Notes))
 	}
 	s.commit()

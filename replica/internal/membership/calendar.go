@@ -11,7 +11,7 @@ import (
 	"farm/replica/internal/folder"
 	"farm/replica/internal/logtime"
 	"farm/replica/internal/peers"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // checkClocksEvery is the time between two comparisons of all nodes' wall clocks with the
@@ -78,7 +78,7 @@ func (n *Members) checkCalendar(ctx context.Context) {
 	}
 	correction := logtime.Correction(list)
 	if correction != 0 {
-		c := &scheduler.SetShift{Shift: n.store.Clock.Shift() + correction}
+		c := &record.SetShift{Shift: n.store.Clock.Shift() + correction}
 		if err := n.store.Commit(ctx, c); err != nil {
 			n.log.Debug("the calendar was not corrected", "error", err) // the next check tries again
 			return

@@ -12,6 +12,7 @@ import (
 	"farm/replica/internal/folder"
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // updateSpaceEvery is the shortest time between two updates of the free space in the state.
@@ -75,7 +76,7 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	case before != "" && reason != "" && time.Since(n.disks.updated) < updateSpaceEvery:
 		return
 	}
-	if _, err := n.store.Raft.Propose(ctx, store.Encode(&scheduler.SetFull{Reason: reason})); err != nil {
+	if _, err := n.store.Raft.Propose(ctx, store.Encode(&record.SetFull{Reason: reason})); err != nil {
 		n.log.Debug("the state does not know about the disks yet", "error", err) // the next check tries again
 		return
 	}
@@ -100,7 +101,7 @@ func (n *Members) freeFiles(ctx context.Context) {
 	if !canGiveWay {
 		return
 	}
-	if err := n.store.Commit(ctx, &scheduler.FreeFiles{Bytes: shortage}); err != nil {
+	if err := n.store.Commit(ctx, &record.FreeFiles{Bytes: shortage}); err != nil {
 		n.log.Debug("no files have given way", "error", err) // the next check tries again
 		return
 	}
@@ -171,5 +172,5 @@ func (n *Members) describeFullDisks(refusing bool) string {
 	}
 	slices.Sort(descriptions)
 	reason := strings.Join(descriptions, "; ")
-	return strings.ToValidUTF8(reason[:min(len(reason), scheduler.MaxFullReason)], "")
+	return strings.ToValidUTF8(reason[:min(len(reason), record.MaxFullReason)], "")
 }

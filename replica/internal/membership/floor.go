@@ -12,10 +12,10 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-// A farm serves only from scheduler.FloorLevel on. A state is below that floor if it is new, if an
+// A farm serves only from record.FloorLevel on. A state is below that floor if it is new, if an
 // earlier release has written it, or while a node replays the beginning of a log. Such a node
 // stores entries, applies them under the rules of their level, and votes, but does nothing else.
 //
@@ -60,12 +60,12 @@ func describesMember(i *api.NodeInfo, members []consensus.Server) bool {
 // number of its level, and release 0.1 states none.
 func refuseOlder(found []peers.Probe) error {
 	for _, p := range found {
-		if p.Err != nil || p.Info.Level >= scheduler.FloorLevel {
+		if p.Err != nil || p.Info.Level >= record.FloorLevel {
 			continue
 		}
 		return fmt.Errorf("%w: node %s at %s runs release 0.%[4]d, or has --hold-level %[4]d. "+
 			"Upgrade all nodes to 0.%d first, without that flag, or stop all of them and then start this version",
-			errs.ErrJoin, p.Info.Id, p.Address, max(p.Info.Level, scheduler.FirstLevel), scheduler.FloorLevel)
+			errs.ErrJoin, p.Info.Id, p.Address, max(p.Info.Level, record.FirstLevel), record.FloorLevel)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func refuseOlder(found []peers.Probe) error {
 // than the floor. A new node that left after its admission would remain a silent member.
 func (n *Members) refuseOlderFarm(ctx context.Context, of peers.Peer) error {
 	farm := n.askStatus(ctx, of)
-	if farm.GetLevel() >= scheduler.FloorLevel {
+	if farm.GetLevel() >= record.FloorLevel {
 		return nil
 	}
 	var addresses []string
@@ -89,7 +89,7 @@ func (n *Members) refuseOlderFarm(ctx context.Context, of peers.Peer) error {
 func (n *Members) PrepareToLead(log *consensus.Raft) error {
 	ctx, isNew := n.life.Ctx, n.store.Cluster() == ""
 	if isNew {
-		if _, err := log.Propose(ctx, store.Encode(&scheduler.FoundCluster{Cluster: store.NewClusterID()})); err != nil {
+		if _, err := log.Propose(ctx, store.Encode(&record.FoundCluster{Cluster: store.NewClusterID()})); err != nil {
 			return err
 		}
 	}
@@ -99,11 +99,11 @@ func (n *Members) PrepareToLead(log *consensus.Raft) error {
 	if err := RefuseOlder(ctx, n.peers, n.store.ID, log.Servers(), n.cfg.Join); err != nil {
 		return err // awaitFloor finds that node too, and ends the start
 	}
-	if _, err := log.Propose(ctx, store.Encode(&scheduler.RaiseLevel{Level: scheduler.FloorLevel})); err != nil {
+	if _, err := log.Propose(ctx, store.Encode(&record.RaiseLevel{Level: record.FloorLevel})); err != nil {
 		return err
 	}
 	if !isNew {
-		n.logRise(scheduler.FloorLevel)
+		n.logRise(record.FloorLevel)
 	}
 	return nil
 }
@@ -129,11 +129,11 @@ func (n *Members) awaitFloor(ctx context.Context) error {
 
 // explainLowLevel returns the reason why the state is still below the floor.
 func (n *Members) explainLowLevel() error {
-	low := fmt.Sprintf("the state has feature level %d, and needs %d", n.store.Level(), scheduler.FloorLevel)
+	low := fmt.Sprintf("the state has feature level %d, and needs %d", n.store.Level(), record.FloorLevel)
 	leader, _, _ := n.store.Raft.Leader()
 	if leader == "" {
 		return fmt.Errorf("%s, but %w: start a majority of the nodes with this version", low, errNoLeader)
 	}
 	return fmt.Errorf("%s: this node has not caught up yet, or the leader %s runs release 0.%d and waits for a silent member. In that case, upgrade %[2]s too",
-		low, leader, scheduler.FloorLevel)
+		low, leader, record.FloorLevel)
 }

@@ -13,7 +13,7 @@ import (
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -180,7 +180,7 @@ func (n *Members) bootstrap(servers []consensus.Server) (bool, error) {
 // address. If the error is ErrJoin, the cluster refuses this node. After other errors, a later
 // attempt can succeed.
 func (n *Members) askToJoin(ctx context.Context, to peers.Peer, me consensus.Server) (bool, error) {
-	r, err := n.sendJoin(ctx, to, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: scheduler.NewestLevel})
+	r, err := n.sendJoin(ctx, to, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: record.NewestLevel})
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("%s: %s", to.Address, errs.Reason(err))

@@ -8,6 +8,8 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 const (
@@ -43,15 +45,15 @@ func (n *Members) isUpToDate(withEarlier bool) (is bool) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		forNew, forEarlier := s.Ledgers().AreKept()
 		hasReceipts := forEarlier || (forNew && !withEarlier)
-		is = s.Level >= n.cfg.Level && (hasReceipts || s.Level < scheduler.NamespaceReceipts)
+		is = s.Level >= n.cfg.Level && (hasReceipts || s.Level < since.NamespaceReceipts)
 	})
 	return is
 }
 
-// adoptWork proposes scheduler.AdoptWork until it has no more to do, or this node cannot commit it.
+// adoptWork proposes record.AdoptWork until it has no more to do, or this node cannot commit it.
 func (n *Members) adoptWork(ctx context.Context) {
-	for n.store.Level() >= scheduler.NamespaceReceipts && !n.isUpToDate(true) {
-		if err := n.store.Commit(ctx, &scheduler.AdoptWork{}); err != nil {
+	for n.store.Level() >= since.NamespaceReceipts && !n.isUpToDate(true) {
+		if err := n.store.Commit(ctx, &record.AdoptWork{}); err != nil {
 			n.log.Debug("the stored work has not got its receipts", "error", err) // the next check tries again
 			return
 		}
@@ -77,7 +79,7 @@ func (n *Members) RaiseLevel(ctx context.Context) {
 	if level <= n.store.Level() {
 		return
 	}
-	c := &scheduler.RaiseLevel{Level: level}
+	c := &record.RaiseLevel{Level: level}
 	if _, err := n.store.Raft.Propose(ctx, store.Encode(c)); err != nil {
 		n.log.Debug("the feature level was not raised", "error", err) // the next check tries again
 		return

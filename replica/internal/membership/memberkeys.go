@@ -8,7 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // enrolmentTime is the time for which the key of a node stays valid if the node does not join.
@@ -28,14 +28,14 @@ func (n *Members) reconcileKeys(ctx context.Context) {
 	servers := n.store.Raft.Servers()
 	for _, m := range known {
 		at := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == m.Node })
-		c := &scheduler.ChangeMember{Key: m.Key}
+		c := &record.ChangeMember{Key: m.Key}
 		switch {
 		case !n.store.Leads() || len(servers) == 0:
 			return
 		case !m.Joined && at >= 0 && (instanceOf(servers[at]) == m.Instance || m.Key == n.keys.Key): // Recover changes the instance
-			c.Change = scheduler.MemberJoined
+			c.Change = record.MemberJoined
 		case m.Joined && at < 0, !m.Joined && n.store.Clock.LogTime() > m.Enrolled+int64(enrolmentTime):
-			c.Change = scheduler.MemberLeft
+			c.Change = record.MemberLeft
 		default:
 			continue
 		}
@@ -62,10 +62,10 @@ func (n *Members) recordRemoval(ctx context.Context, node string) *api.Error {
 		if m.Node != node || !m.Joined {
 			continue
 		}
-		switch r, err := n.store.ProposeWait(ctx, scheduler.WithToken(who.By, &scheduler.ChangeMember{Key: m.Key, Change: scheduler.MemberLeaving})); {
+		switch r, err := n.store.ProposeWait(ctx, record.WithToken(who.By, &record.ChangeMember{Key: m.Key, Change: record.MemberLeaving})); {
 		case err != nil:
 			return errs.API(api.Code_UNAVAILABLE, "%v", err)
-		case r.Code == scheduler.Denied:
+		case r.Code == record.Denied:
 			return errs.API(api.Code_DENIED, "%s", r.Detail)
 		}
 	}

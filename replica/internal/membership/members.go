@@ -19,7 +19,7 @@ import (
 	"farm/replica/internal/peers"
 	"farm/replica/internal/raftstore"
 	"farm/replica/internal/security"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 var (
@@ -40,7 +40,7 @@ const promoteEvery = 200 * time.Millisecond
 // their versions, clocks and disks.
 type Members struct {
 	api.UnimplementedPeersServer
-	// DefaultSpace gets scheduler.FileSpace.ForDefault from each CheckDisks. Set it before the node starts.
+	// DefaultSpace gets blobs.FileSpace.ForDefault from each CheckDisks. Set it before the node starts.
 	DefaultSpace *atomic.Uint64
 
 	cfg    Config
@@ -125,11 +125,11 @@ func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 	defer n.joining.Unlock()
 	cluster := n.store.Cluster()
 	switch level := n.store.Level(); {
-	case !scheduler.ValidName(q.Id):
+	case !record.ValidName(q.Id):
 		return refuseMember(api.Code_INVALID, "%v", names.Name.Check("node ID", q.Id))
 	case q.Cluster != "" && q.Cluster != cluster:
 		return refuseMember(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", q.Id, q.Cluster, cluster)
-	case n.store.Trust().Stage > scheduler.StageOpen && !n.store.Trust().HasNode(q.Id): // the farm was secured while the request waited
+	case n.store.Trust().Stage > record.StageOpen && !n.store.Trust().HasNode(q.Id): // the farm was secured while the request waited
 		return refuseMember(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", q.Id)
 	case q.Level < level:
 		code := api.Code_CONFLICT
@@ -137,7 +137,7 @@ func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 			code = api.Code_INVALID
 		}
 		return refuseMember(code, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes",
-			q.Id, max(q.Level, scheduler.FirstLevel), level)
+			q.Id, max(q.Level, record.FirstLevel), level)
 	}
 	servers := n.store.Raft.Servers()
 	if q.Start != nil && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == q.Id }) {
@@ -233,7 +233,7 @@ func (n *Members) promoteMembers(ctx context.Context) {
 			goal = 0
 			continue
 		}
-		if n.store.Trust().Stage > scheduler.StageOpen {
+		if n.store.Trust().Stage > record.StageOpen {
 			n.reconcileKeys(ctx)
 		}
 		applied := n.store.FSM.Applied()

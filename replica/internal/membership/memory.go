@@ -6,6 +6,7 @@ import (
 
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // otherMemory is the part of a node's memory that is not for waiting tasks and namespaces, in bytes: for the program, requests,
@@ -51,9 +52,9 @@ func (n *Members) checkMemory(ctx context.Context) {
 	for _, s := range n.store.Raft.Servers() {
 		members = append(members, s.ID)
 	}
-	var current scheduler.SetMemory
+	var current record.SetMemory
 	n.store.FSM.View(func(s *scheduler.State) {
-		current = scheduler.SetMemory{Bytes: s.Memory().Max, Node: s.Memory().Object}
+		current = record.SetMemory{Bytes: s.Memory().Max, Node: s.Memory().Object}
 	})
 	lowest := lowestLimit(members, n.memories.take(), current)
 	if lowest == current {
@@ -66,7 +67,7 @@ func (n *Members) checkMemory(ctx context.Context) {
 
 // lowestLimit returns the limit for the smallest member. A silent member keeps the limit that it has decided, because it must
 // load the state when it returns.
-func lowestLimit(members []string, answers map[string]uint64, current scheduler.SetMemory) (lowest scheduler.SetMemory) {
+func lowestLimit(members []string, answers map[string]uint64, current record.SetMemory) (lowest record.SetMemory) {
 	for _, id := range members {
 		memory, answered := answers[id]
 		limit := accountLimit(memory)
@@ -76,7 +77,7 @@ func lowestLimit(members []string, answers map[string]uint64, current scheduler.
 		staysLowest := limit == lowest.Bytes && id == current.Node // among equal nodes, a change would only cost a log entry
 		isLowest := lowest.Bytes == 0 || limit < lowest.Bytes || staysLowest
 		if limit > 0 && isLowest {
-			lowest = scheduler.SetMemory{Bytes: limit, Node: id}
+			lowest = record.SetMemory{Bytes: limit, Node: id}
 		}
 	}
 	return lowest

@@ -16,6 +16,7 @@ import (
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // ErrRecover means that Recover has changed nothing, for example because another member still
@@ -85,7 +86,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me *folder.Folder, lost []
 // ones whose log entries are lost, and they would hide the next changes.
 func forgetLostTrust(m *fsm.Machine, keys *security.Keyring) (err error) {
 	m.View(func(s *scheduler.State) {
-		if t := s.Trust(); t.Stage > scheduler.StageOpen {
+		if t := s.Trust(); t.Stage > record.StageOpen {
 			err = keys.WriteTrust(t)
 		}
 	})

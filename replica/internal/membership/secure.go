@@ -11,6 +11,7 @@ import (
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Nodes that start with a secret use TLS from the beginning, and their first leader secures the farm
@@ -44,10 +45,10 @@ func (n *Members) awaitSecured(ctx context.Context) error {
 }
 
 // LeaveOpenStage adds the keys of all members to a command and applies it, if the farm is open.
-func (n *Members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error {
+func (n *Members) LeaveOpenStage(ctx context.Context, c *record.Secure) error {
 	n.joining.Lock() // a node that joins meanwhile would have no key in the state
 	defer n.joining.Unlock()
-	if n.store.Trust().Stage > scheduler.StageOpen {
+	if n.store.Trust().Stage > record.StageOpen {
 		return nil
 	}
 	for _, s := range n.store.Raft.Servers() {
@@ -57,10 +58,10 @@ func (n *Members) LeaveOpenStage(ctx context.Context, c *scheduler.Secure) error
 			return errs.Conflict("node %s does not answer: start it, or start the others without --secret and remove it", s.ID)
 		case i == nil:
 			return errs.Conflict("node %s does not answer: start it or remove it first", s.ID)
-		case len(i.Key) != len(scheduler.Fingerprint{}):
+		case len(i.Key) != len(record.Fingerprint{}):
 			return errs.Conflict("node %s states no key: upgrade it or remove it first", s.ID)
 		}
-		c.Members = append(c.Members, scheduler.Member{Node: s.ID, Instance: i.Instance, Key: scheduler.Fingerprint(i.Key)})
+		c.Members = append(c.Members, record.Member{Node: s.ID, Instance: i.Instance, Key: record.Fingerprint(i.Key)})
 	}
 	return n.store.Commit(ctx, c)
 }
@@ -96,7 +97,7 @@ func (n *Members) AwaitSpread(ctx context.Context, all bool) (late string) {
 
 // warnIfOpen tells the operator if the node accepts callers without a token, although its settings do not say so.
 func (n *Members) warnIfOpen() {
-	if n.cfg.RefuseOpen && n.keys.Stage() < scheduler.StageSecured {
+	if n.cfg.RefuseOpen && n.keys.Stage() < record.StageSecured {
 		n.log.Warn(`this farm is open: everybody who reaches this node can run code on it; "farm secure" closes it`, "api", n.store.APIAddr, "raft", n.store.RaftAddr)
 	}
 }
@@ -110,7 +111,7 @@ func (n *Members) warnIfSecretInvalid() {
 	}
 	unknown := false
 	n.store.FSM.View(func(s *scheduler.State) {
-		unknown = s.Trust().Stage >= scheduler.StageTokens && s.TokenWithKey(founding.Admin) == nil
+		unknown = s.Trust().Stage >= record.StageTokens && s.TokenWithKey(founding.Admin) == nil
 	})
 	if unknown {
 		n.log.Warn(`the secret of this node was revoked or belongs to no farm, so a new node cannot join with these settings: ` +

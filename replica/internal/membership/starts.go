@@ -9,24 +9,24 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/peers"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A copy of a data folder looks like a folder that was moved. But it lacks the votes and
 // acknowledgements that the node gave after the copy was made. Each start therefore has a
 // number, which is stored in the folder and in the replicated state (see
-// scheduler.NodeStarted). A node refuses to start from a folder whose number is lower than the
+// record.NodeStarted). A node refuses to start from a folder whose number is lower than the
 // number in the state.
 
-func startView(x scheduler.Start) *api.NodeStart {
-	if x == (scheduler.Start{}) {
+func startView(x record.Start) *api.NodeStart {
+	if x == (record.Start{}) {
 		return nil
 	}
 	return &api.NodeStart{Number: x.Number, Mark: x.Mark}
 }
 
-func readStart(x *api.NodeStart) scheduler.Start {
-	return scheduler.Start{Number: x.GetNumber(), Mark: x.GetMark()}
+func readStart(x *api.NodeStart) record.Start {
+	return record.Start{Number: x.GetNumber(), Mark: x.GetMark()}
 }
 
 // outdatedError returns the error for an outdated copy of the data folder. running is the
@@ -93,7 +93,7 @@ func (n *Members) recordStart(ctx context.Context) error {
 // folder and records it first.
 func (n *Members) tryRecordStart(ctx context.Context) (done bool, err error) {
 	for again := true; again; {
-		again = n.folder.Starts.Pending != (scheduler.Start{})
+		again = n.folder.Starts.Pending != (record.Start{})
 		if !again {
 			if err := n.folder.BeginStart(); err != nil {
 				return false, err
@@ -111,7 +111,7 @@ func (n *Members) tryRecordStart(ctx context.Context) (done bool, err error) {
 
 // askToRecordStart asks the leader to record the pending start.
 func (n *Members) askToRecordStart(ctx context.Context) (done bool, err error) {
-	q := &api.JoinRequest{Id: n.store.ID, Address: n.store.Raft.Address(), Cluster: n.store.Cluster(), Level: scheduler.NewestLevel, Last: startView(n.folder.Starts.Recorded), Start: startView(n.folder.Starts.Pending)}
+	q := &api.JoinRequest{Id: n.store.ID, Address: n.store.Raft.Address(), Cluster: n.store.Cluster(), Level: record.NewestLevel, Last: startView(n.folder.Starts.Recorded), Start: startView(n.folder.Starts.Pending)}
 	var r *api.JoinReply
 	if leader := peers.Leader(&n.store.Store); n.store.Leads() {
 		r, err = n.recordMemberStart(ctx, q)
@@ -134,14 +134,14 @@ func (n *Members) askToRecordStart(ctx context.Context) (done bool, err error) {
 // recordMemberStart records the start of a member in the state. Only the leader calls it.
 func (n *Members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
 	_, _, instance := consensus.SplitAddress(q.Address)
-	r, err := n.store.ProposeWait(ctx, &scheduler.NodeStarted{Node: q.Id, Instance: instance, Last: readStart(q.Last), New: readStart(q.Start)})
+	r, err := n.store.ProposeWait(ctx, &record.NodeStarted{Node: q.Id, Instance: instance, Last: readStart(q.Last), New: readStart(q.Start)})
 	switch {
 	case err != nil:
 		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
-	case r.Code == scheduler.Stale:
+	case r.Code == record.Stale:
 		n.log.Warn("refused a node with an outdated copy of its data folder", "id", q.Id, "address", q.Address, "reason", r.Detail)
 		return refuseMember(api.Code_CONFLICT, "%s", r.Detail)
-	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
+	case r.Code != record.OK && r.Code != record.Duplicate:
 		return refuseMember(api.Code_INVALID, "%s", r.Detail)
 	}
 	return &api.JoinReply{Cluster: n.store.Cluster(), Started: true}, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxCountedMethods is the number of deployed methods with series of their own. Further methods share their labels as queues do.
@@ -27,7 +28,7 @@ type deployedMethod struct{ pattern, name string }
 // methodCounters has the series of one method, so that a call needs no search by labels.
 type methodCounters struct {
 	used     int64 // log time of the last event
-	finished [scheduler.Cancelled + 1]prometheus.Counter
+	finished [record.Cancelled + 1]prometheus.Counter
 	answered prometheus.Counter
 	run      prometheus.Observer
 }
@@ -59,7 +60,7 @@ func (c *callCounters) count(s *scheduler.State, events []taskEvent) {
 		switch {
 		case e.reported:
 			m.run.Observe(seconds(e.took))
-		case e.task.State == scheduler.Failed && e.task.Answered():
+		case e.task.State == record.Failed && e.task.Answered():
 			m.answered.Inc()
 		default:
 			m.finished[e.task.State].Inc()
@@ -68,7 +69,7 @@ func (c *callCounters) count(s *scheduler.State, events []taskEvent) {
 }
 
 // methodOf returns nil unless a task calls a deployed method.
-func (c *callCounters) methodOf(s *scheduler.State, t *scheduler.TaskRecord) *methodCounters {
+func (c *callCounters) methodOf(s *scheduler.State, t *record.Task) *methodCounters {
 	name := t.Method()
 	if name == "" {
 		return nil
@@ -93,7 +94,7 @@ func (c *callCounters) methodOf(s *scheduler.State, t *scheduler.TaskRecord) *me
 
 func (c *callCounters) newMethod(key deployedMethod) *methodCounters {
 	m := &methodCounters{answered: c.calls.WithLabelValues(key.pattern, key.name, "error"), run: c.run.WithLabelValues(key.pattern, key.name)}
-	for state := scheduler.Succeeded; state <= scheduler.Cancelled; state++ {
+	for state := record.Succeeded; state <= record.Cancelled; state++ {
 		m.finished[state] = c.calls.WithLabelValues(key.pattern, key.name, state.String())
 	}
 	return m

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const (
@@ -32,7 +32,7 @@ type taskCounters struct {
 type queueCounters struct {
 	label     string
 	used      int64 // log time of the last event
-	finished  [scheduler.Cancelled + 1]prometheus.Counter
+	finished  [record.Cancelled + 1]prometheus.Counter
 	retries   prometheus.Counter
 	reruns    map[string]prometheus.Counter // by the result of the attempt
 	wait, run prometheus.Observer
@@ -56,7 +56,7 @@ func newTaskCounters(r *prometheus.Registry) *taskCounters {
 		queues:   map[string]*queueCounters{},
 	}
 	r.MustRegister(c.finished, c.failures, c.retries, c.reruns, c.lost, c.wait, c.run)
-	c.queue(scheduler.DefaultQueue, 0)
+	c.queue(record.DefaultQueue, 0)
 	return c
 }
 
@@ -113,7 +113,7 @@ func (c *taskCounters) queue(name string, now int64) *queueCounters {
 
 func (c *taskCounters) newQueue(label string) *queueCounters {
 	q := &queueCounters{label: label, retries: c.retries.WithLabelValues(label), wait: c.wait.WithLabelValues(label), run: c.run.WithLabelValues(label)}
-	for state := scheduler.Succeeded; state <= scheduler.Cancelled; state++ {
+	for state := record.Succeeded; state <= record.Cancelled; state++ {
 		q.finished[state] = c.finished.WithLabelValues(label, state.String())
 	}
 	for _, cause := range append([]string{lost, otherCause}, causes...) { // a rise needs a sample before it
@@ -129,7 +129,7 @@ func (c *taskCounters) newQueue(label string) *queueCounters {
 func (c *taskCounters) removeIdle(now int64) {
 	c.swept = now
 	for name, q := range c.queues {
-		if now-q.used < queueIdleTime || name == scheduler.DefaultQueue {
+		if now-q.used < queueIdleTime || name == record.DefaultQueue {
 			continue
 		}
 		delete(c.queues, name)

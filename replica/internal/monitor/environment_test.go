@@ -20,7 +20,7 @@ import (
 	"pgregory.net/rapid"
 
 	_ "farm/internal/testutil/seeds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // setOnly replaces the OTEL_* variables until the test ends. The names in settings lack the prefix,
@@ -175,7 +175,7 @@ func TestSamplerFromVariables(t *testing.T) {
 			t.Fatal(err)
 		}
 		traced := func(parent string) bool {
-			return tracer.origin(nil, &scheduler.TaskRecord{ID: "a", Options: &scheduler.TaskOptions{Trace: parent}}).IsSampled()
+			return tracer.origin(nil, &record.Task{ID: "a", Options: &record.TaskOptions{Trace: parent}}).IsSampled()
 		}
 		const parent = "00-11111111111111111111111111111111-2222222222222222-"
 		if got := fmt.Sprint(traced(""), traced(parent+"01"), traced(parent+"00")); got != c.want {

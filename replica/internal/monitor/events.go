@@ -12,7 +12,7 @@ import (
 	"farm/fsm"
 	"farm/internal/work/kinds"
 	"farm/internal/work/warning"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 type eventKind uint8
@@ -43,7 +43,7 @@ const (
 // taskEvent is a step in the life of a task that needs a worker.
 type taskEvent struct {
 	kind     eventKind
-	task     *scheduler.TaskRecord // as it is after the entry
+	task     *record.Task // as it is after the entry
 	attempt  uint32
 	worker   string
 	since    int64 // log time at which the wait or the attempt began
@@ -101,30 +101,30 @@ func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
 	for i := range a.Effects {
 		effect := &a.Effects[i]
 		t := effect.Task
-		if t == nil || t.Kind != scheduler.Run {
+		if t == nil || t.Kind != record.Run {
 			continue
 		}
 		e := taskEvent{task: t, attempt: effect.Attempt, worker: effect.Worker}
 		switch effect.Kind {
-		case scheduler.Assigned:
+		case record.Assigned:
 			e.kind, e.since = attemptAssigned, min(t.WaitingSince(), a.State.Clock)
 			if second := t.SecondAttempt(); second != nil && second.Attempt == effect.Attempt { // it has not waited
 				e.since = a.State.Clock
 			}
-		case scheduler.ReportAccepted:
-			var c *scheduler.Complete
+		case record.ReportAccepted:
+			var c *record.Complete
 			c, next = findReport(a, next, effect)
 			if c == nil {
 				continue
 			}
 			e.describeReport(c, a.State.Clock)
-		case scheduler.Revoked:
+		case record.Revoked:
 			e.cause, _ = t.Verdict()
 			if e.cause == "" {
 				continue
 			}
 			e.kind, e.since, e.result = attemptEnded, t.Started, failed // its deadline has come
-		case scheduler.TaskEnded:
+		case record.TaskEnded:
 			if !t.State.Final() {
 				continue
 			}
@@ -132,7 +132,7 @@ func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
 			switch {
 			case t.OnlySkipped():
 				e.result = skipped
-			case t.State == scheduler.Failed:
+			case t.State == record.Failed:
 				e.cause = causeOf(t)
 			}
 		default:
@@ -144,16 +144,16 @@ func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
 }
 
 // findReport returns the command that has caused an effect, and the position for the next search.
-func findReport(a fsm.Applied, from int, e *scheduler.Effect) (*scheduler.Complete, int) {
+func findReport(a fsm.Applied, from int, e *record.Effect) (*record.Complete, int) {
 	for i := from; i < len(a.Commands); i++ {
-		if c, ok := scheduler.WithoutToken(a.Commands[i]).(*scheduler.Complete); ok && c.Task == e.Task.ID && c.Attempt == e.Attempt {
+		if c, ok := record.WithoutToken(a.Commands[i]).(*record.Complete); ok && c.Task == e.Task.ID && c.Attempt == e.Attempt {
 			return c, i + 1
 		}
 	}
 	return nil, from
 }
 
-func (e *taskEvent) describeReport(c *scheduler.Complete, now int64) {
+func (e *taskEvent) describeReport(c *record.Complete, now int64) {
 	t := e.task
 	e.kind, e.reported, e.took, e.since = attemptEnded, true, max(c.Duration, 0), t.Started
 	if t.Attempt != c.Attempt { // the same entry has assigned the next attempt
@@ -162,19 +162,19 @@ func (e *taskEvent) describeReport(c *scheduler.Complete, now int64) {
 	switch {
 	case t.OnlySkipped():
 		e.result = skipped
-	case t.State == scheduler.Failed:
+	case t.State == record.Failed:
 		e.result, e.cause = failed, causeOf(t)
 	case t.State.Final():
 		e.result = t.State.String()
-	case c.Status == scheduler.Failure:
+	case c.Status == record.Failure:
 		e.result, e.cause = retried, causeOf(t)
-	case c.Status == scheduler.Unfit, c.Status == scheduler.Disturbed:
+	case c.Status == record.Unfit, c.Status == record.Disturbed:
 		e.result = workerFault
-	case c.Status == scheduler.Blocked:
+	case c.Status == record.Blocked:
 		e.result = blocked
-	case c.Status == scheduler.Success: // but the task is not final
+	case c.Status == record.Success: // but the task is not final
 		e.result = outdated
-	case c.Status == scheduler.Incomplete:
+	case c.Status == record.Incomplete:
 		e.result = incomplete
 	default:
 		e.result = postponed
@@ -188,7 +188,7 @@ var causes = strings.Fields(`compile not-allowed panic exit crash timeout memory
 const otherCause = "other"
 
 // causeOf returns the kind of a task's newest error, or "" if that error is an answer to a client.
-func causeOf(t *scheduler.TaskRecord) string {
+func causeOf(t *record.Task) string {
 	switch {
 	case t.LostTooOften():
 		return lost
@@ -207,15 +207,15 @@ func causeKind(cause string) string {
 	return otherCause
 }
 
-func queueOf(t *scheduler.TaskRecord) string {
+func queueOf(t *record.Task) string {
 	if t.Options == nil || t.Options.Queue == "" {
-		return scheduler.DefaultQueue
+		return record.DefaultQueue
 	}
 	return t.Options.Queue
 }
 
 // handlerOf returns the handler of a task, or "" for a cell.
-func handlerOf(t *scheduler.TaskRecord) string {
+func handlerOf(t *record.Task) string {
 	if t.Options == nil {
 		return ""
 	}

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // ViewFunc calls a function with the locked state, like fsm.Machine.View.
@@ -14,15 +15,15 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 	type capacity struct{ workers, busy, free, draining int }
 	type asideWorker struct{ id, cause string }
 	var (
-		queues          []scheduler.QueueInfo
-		limits          []scheduler.LimitUsage
+		queues          []record.QueueInfo
+		limits          []record.LimitUsage
 		cells, handlers capacity
-		retention       *scheduler.RealRetention
+		retention       *record.RealRetention
 		full, paused    bool
 		newest          uint64
 		aside           = map[asideWorker]int{}
 		backupAge       = math.Inf(1)
-		loops           = map[scheduler.TaskState]int{}
+		loops           = map[record.TaskState]int{}
 	)
 	view(func(state *scheduler.State) {
 		queues, limits, full, newest = state.QueueCounts(), state.LimitUsages(), state.Full() != "", state.Order
@@ -68,7 +69,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 			s.Gauge("farm_slots", "Slots of workers: busy, free or draining.", float64(n), "kind", kind, "state", state)
 		}
 	}
-	for _, state := range []scheduler.TaskState{scheduler.Running, scheduler.Failed, scheduler.Cancelled} {
+	for _, state := range []record.TaskState{record.Running, record.Failed, record.Cancelled} {
 		s.Gauge("farm_loops", "Loops that are running, failed or cancelled.", float64(loops[state]), "state", state.String())
 	}
 	for a, n := range aside {
@@ -92,7 +93,7 @@ const tasksPerView = 2048
 //
 // A task gets its Order when it begins to wait for its first attempt. So no task behind such a task
 // has waited for longer, and the search usually ends after a few tasks.
-func longestWaits(view ViewFunc, queues []scheduler.QueueInfo, newest uint64, now int64) map[string]int64 {
+func longestWaits(view ViewFunc, queues []record.QueueInfo, newest uint64, now int64) map[string]int64 {
 	ages, unseen := map[string]int64{}, map[string]int{}
 	for _, q := range queues {
 		if q.Waiting > 0 {
@@ -102,7 +103,7 @@ func longestWaits(view ViewFunc, queues []scheduler.QueueInfo, newest uint64, no
 	for at, more := uint64(0), true; more && at < newest && len(unseen) > 0; {
 		more = false // stays if the node is stopping
 		view(func(s *scheduler.State) {
-			at, more = s.LiveFrom(at, tasksPerView, func(t *scheduler.TaskRecord) bool {
+			at, more = s.LiveFrom(at, tasksPerView, func(t *record.Task) bool {
 				if name := queueOf(t); s.Waiting(t) && unseen[name] > 0 {
 					ages[name] = max(ages[name], now-t.WaitingSince())
 					unseen[name]--

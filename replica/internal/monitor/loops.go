@@ -3,7 +3,7 @@ package monitor
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // loopCounters counts the work of loops. Most rounds of a loop with --store-every have no tasks, so the
@@ -25,8 +25,8 @@ func newLoopCounters(r *prometheus.Registry) *loopCounters {
 	return c
 }
 
-func (c *loopCounters) count(n scheduler.LoopCounts) {
-	if n == (scheduler.LoopCounts{}) { // as in most entries
+func (c *loopCounters) count(n record.LoopCounts) {
+	if n == (record.LoopCounts{}) { // as in most entries
 		return
 	}
 	c.rounds.Add(float64(n.Rounds))

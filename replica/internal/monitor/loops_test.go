@@ -3,13 +3,13 @@ package monitor
 import (
 	"testing"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestFiguresOfLoops(t *testing.T) {
 	o := newObserved(t)
-	loop := &scheduler.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 3, Task: &scheduler.Submit{Kind: scheduler.Run}}
-	o.apply(0, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, loop)
+	loop := &record.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 3, Task: &record.Submit{Kind: record.Run}}
+	o.apply(0, &record.RaiseLevel{Level: record.NewestLevel}, loop)
 	o.expect(`loops{state="running"} 1`, `loops{state="failed"} 0`)
 }
 
@@ -17,9 +17,9 @@ func TestTasksOfALostStretchAreNotCancelled(t *testing.T) {
 	o := newObserved(t)
 	worker := *workerUp
 	worker.Has = []string{"level:10", "level:11", "level:9"}
-	loop := &scheduler.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 3, StoreEvery: 3600e9, Task: &scheduler.Submit{Kind: scheduler.Run}}
+	loop := &record.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 3, StoreEvery: 3600e9, Task: &record.Submit{Kind: record.Run}}
 	o.apply(0, &worker, loop)
-	for _, status := range []scheduler.Status{scheduler.Success, scheduler.DraftLost} {
+	for _, status := range []record.Status{record.Success, record.DraftLost} {
 		part := o.state.Head("a")
 		c := report(part.ID, part.Attempt, status, "")
 		c.Epoch = part.Epoch
@@ -33,23 +33,23 @@ func TestTasksOfALostStretchAreNotCancelled(t *testing.T) {
 
 func TestRoundsAndMessagesOfLoopsAreCountedOnBothWays(t *testing.T) {
 	o := newObserved(t)
-	worker := &scheduler.WorkerUp{Worker: "n", Node: "n", Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}}
-	loop := &scheduler.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 9, StoreEvery: 1e12, Task: &scheduler.Submit{Kind: scheduler.Run}}
+	worker := &record.WorkerUp{Worker: "n", Node: "n", Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}}
+	loop := &record.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 9, StoreEvery: 1e12, Task: &record.Submit{Kind: record.Run}}
 	o.apply(0, worker, loop)
 	succeed := func(receivers ...string) {
 		task := o.state.Head("a")
 		d := o.state.DraftOf(task)
-		c := &scheduler.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "n", Incarnation: 1, Status: scheduler.Success,
+		c := &record.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "n", Incarnation: 1, Status: record.Success,
 			Epoch: task.Epoch, BaseVersion: o.state.Namespace("a").Version, Stretch: d.Stretch, Draft: d.Count}
 		for _, name := range receivers {
-			c.Submits = append(c.Submits, &scheduler.Submit{ID: task.ID + "/1", Namespace: name, Kind: scheduler.Run})
+			c.Submits = append(c.Submits, &record.Submit{ID: task.ID + "/1", Namespace: name, Kind: record.Run})
 		}
 		o.apply(0, c)
 	}
 	succeed("a") // round 1
 	succeed()    // its message
 	succeed()    // the task that opens the sprint
-	o.apply(0, &scheduler.AdvanceSprint{Loop: "heat", Sprint: o.state.Sprints(0)[0].Number, Serial: 1, Round: 9, Letters: 20, End: &scheduler.SprintEnd{}})
+	o.apply(0, &record.AdvanceSprint{Loop: "heat", Sprint: o.state.Sprints(0)[0].Number, Serial: 1, Round: 9, Letters: 20, End: &record.SprintEnd{}})
 	succeed()
 	o.expect(`loop_rounds_total{via="log"} 1`, `loop_rounds_total{via="memory"} 8`,
 		`loop_messages_total{via="log"} 1`, `loop_messages_total{via="memory"} 20`)

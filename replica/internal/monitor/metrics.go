@@ -11,7 +11,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"golang.org/x/sync/semaphore"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // MaxScrapes is the number of requests for metrics that a node answers at the same time.
@@ -94,7 +94,7 @@ func (s Scrape) Counter(name, help string, value uint64) {
 }
 
 // Limits adds the usage of limits.
-func (s Scrape) Limits(limits ...scheduler.LimitUsage) {
+func (s Scrape) Limits(limits ...record.LimitUsage) {
 	for _, l := range limits {
 		kind := "refuses"
 		if l.Expires {

@@ -18,6 +18,7 @@ import (
 	"farm/internal/base/net/traceparent"
 	"farm/internal/chunk"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // mapRecords is enough for a state that is never loaded again.
@@ -46,12 +47,12 @@ func newObserved(t testing.TB) *observedState {
 	o.observer.Metrics = NewMetrics(func(s Scrape) {
 		s.Farm(func(fn func(*scheduler.State)) { o.views++; fn(state) }, state.Clock)
 	})
-	o.apply(1, &scheduler.RaiseLevel{Level: scheduler.NewestLevel})
+	o.apply(1, &record.RaiseLevel{Level: record.NewestLevel})
 	return o
 }
 
 // apply applies an entry some seconds after the previous one.
-func (o *observedState) apply(after int64, commands ...scheduler.Command) fsm.Applied {
+func (o *observedState) apply(after int64, commands ...record.Command) fsm.Applied {
 	o.state.Advance(o.state.Clock + after*1e9)
 	a := fsm.Applied{State: o.state, Commands: commands}
 	for _, c := range commands {
@@ -77,17 +78,17 @@ func (o *observedState) expect(lines ...string) (all string) {
 	return all
 }
 
-func submit(id, queue string, timing scheduler.Timing) *scheduler.Submit {
-	return &scheduler.Submit{ID: id, Kind: scheduler.Run, Retries: 1, Options: &scheduler.TaskOptions{Queue: queue, Timing: timing}}
+func submit(id, queue string, timing record.Timing) *record.Submit {
+	return &record.Submit{ID: id, Kind: record.Run, Retries: 1, Options: &record.TaskOptions{Queue: queue, Timing: timing}}
 }
 
-func report(id string, attempt uint32, status scheduler.Status, cause string) *scheduler.Complete {
-	return &scheduler.Complete{Task: id, Attempt: attempt, Worker: "w", Incarnation: 1, Status: status, Cause: cause, Duration: 2e9}
+func report(id string, attempt uint32, status record.Status, cause string) *record.Complete {
+	return &record.Complete{Task: id, Attempt: attempt, Worker: "w", Incarnation: 1, Status: status, Cause: cause, Duration: 2e9}
 }
 
 var (
-	atOnce   scheduler.Timing
-	workerUp = &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}
+	atOnce   record.Timing
+	workerUp = &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}
 )
 
 func TestFiguresOfATask(t *testing.T) {
@@ -95,37 +96,37 @@ func TestFiguresOfATask(t *testing.T) {
 	o.apply(0, submit("a", "q", atOnce))
 	o.apply(5, workerUp)
 	o.expect(`task_wait_seconds_sum{queue="q"} 5`, `tasks{queue="q",state="running"} 1`, `slots{kind="cell",state="busy"} 1`, `limit_used{kind="refuses",limit="tasks"} 1`)
-	o.apply(2, report("a", 1, scheduler.Failure, "panic: no"), report("a", 1, scheduler.Success, "")) // the second one is stale
-	o.apply(9, &scheduler.WorkerLost{Worker: "w", Incarnation: 1, Guess: true})
+	o.apply(2, report("a", 1, record.Failure, "panic: no"), report("a", 1, record.Success, "")) // the second one is stale
+	o.apply(9, &record.WorkerLost{Worker: "w", Incarnation: 1, Guess: true})
 	o.apply(3)
 	o.expect(`queue_oldest_waiting_seconds{queue="q"} 3`, `attempts_lost_total 1`)
 	o.apply(0, workerUp)
-	o.apply(2, report("a", 3, scheduler.Failure, "any text: no"))
+	o.apply(2, report("a", 3, record.Failure, "any text: no"))
 	o.expect(`task_wait_seconds_sum{queue="q"} 8`, `task_run_seconds_sum{queue="q"} 4`, `retries_total{queue="q"} 1`, `attempts_lost_total 1`,
 		`failures_total{cause="panic",queue="q"} 1`, `failures_total{cause="other",queue="q"} 1`,
 		`tasks_finished_total{queue="q",state="failed"} 1`, `tasks{queue="q",state="parked"} 1`)
 
-	o.apply(0, submit("late", "q", scheduler.Timing{Within: 1e9}))
+	o.apply(0, submit("late", "q", record.Timing{Within: 1e9}))
 	o.apply(2)
 	o.follows = true
-	o.apply(0, submit("b", "q", atOnce), report("b", 1, scheduler.Success, ""))
+	o.apply(0, submit("b", "q", atOnce), report("b", 1, record.Success, ""))
 	o.expect(`failures_total{cause="expired",queue="q"} 1`, `tasks_finished_total{queue="q",state="succeeded"} 0`)
 }
 
 func TestBadInputOfAPipelineIsOneFailure(t *testing.T) {
 	o := newObserved(t)
-	addJob := func(id string, earlier ...scheduler.EarlierJob) {
-		input := &scheduler.Submit{ID: id + ".0", Job: id, Kind: scheduler.Run, Inputs: 1, Options: &scheduler.TaskOptions{Queue: "q", Span: scheduler.Span{Count: 1}}}
-		o.apply(0, &scheduler.OpenJob{ID: id, Earlier: earlier}, input, &scheduler.SealJob{ID: id, Inputs: 1})
+	addJob := func(id string, earlier ...record.EarlierJob) {
+		input := &record.Submit{ID: id + ".0", Job: id, Kind: record.Run, Inputs: 1, Options: &record.TaskOptions{Queue: "q", Span: record.Span{Count: 1}}}
+		o.apply(0, &record.OpenJob{ID: id, Earlier: earlier}, input, &record.SealJob{ID: id, Inputs: 1})
 	}
 	addJob("a")
-	addJob("b", scheduler.EarlierJob{ID: "a", Use: scheduler.FromEach})
-	addJob("c", scheduler.EarlierJob{ID: "b", Use: scheduler.FromAll})
+	addJob("b", record.EarlierJob{ID: "a", Use: record.FromEach})
+	addJob("c", record.EarlierJob{ID: "b", Use: record.FromAll})
 	o.apply(900)
 	o.expect(`tasks{queue="q",state="waiting"} 1`, `tasks{queue="q",state="delayed"} 2`)
 	o.apply(0, workerUp)
 	o.expect(`queue_oldest_waiting_seconds{queue="q"} 0`)
-	o.apply(1, report("a.0", 1, scheduler.Failure, "panic: no"))
+	o.apply(1, report("a.0", 1, record.Failure, "panic: no"))
 	o.expect(`tasks_finished_total{queue="q",state="failed"} 1`, `tasks_finished_total{queue="q",state="skipped"} 2`, `tasks{queue="q",state="parked"} 1`,
 		`failures_total{cause="panic",queue="q"} 1`, `failures_total{cause="other",queue="q"} 0`)
 }
@@ -133,26 +134,26 @@ func TestBadInputOfAPipelineIsOneFailure(t *testing.T) {
 func TestFiguresOfReruns(t *testing.T) {
 	o := newObserved(t)
 	change := func(id string) {
-		c := report(id, 1, scheduler.Success, "")
-		o.apply(0, &scheduler.Submit{ID: id, Kind: scheduler.Run, Namespace: "read"})
+		c := report(id, 1, record.Success, "")
+		o.apply(0, &record.Submit{ID: id, Kind: record.Run, Namespace: "read"})
 		n := o.state.Namespace("read")
-		c.Epoch, c.BaseVersion, c.Delta.Put = n.Epoch, n.Version, []scheduler.Item{{Key: "v", Value: []byte(id)}}
+		c.Epoch, c.BaseVersion, c.Delta.Put = n.Epoch, n.Version, []record.Item{{Key: "v", Value: []byte(id)}}
 		o.apply(0, c)
 	}
-	attempt := func(number uint32, status scheduler.Status) *scheduler.Complete {
+	attempt := func(number uint32, status record.Status) *record.Complete {
 		c := report("a", number, status, "")
-		c.Access = &scheduler.Access{Reads: []scheduler.Stamp{o.state.Stamp("read")}}
+		c.Access = &record.Access{Reads: []record.Stamp{o.state.Stamp("read")}}
 		return c
 	}
-	o.apply(0, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2}, submit("a", "q", atOnce))
+	o.apply(0, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2}, submit("a", "q", atOnce))
 	change("first")
-	o.apply(0, attempt(1, scheduler.Incomplete))
-	o.apply(0, attempt(2, scheduler.Blocked))
+	o.apply(0, attempt(1, record.Incomplete))
+	o.apply(0, attempt(2, record.Blocked))
 	o.apply(900)
 	o.expect(`tasks{queue="q",state="delayed"} 1`, `tasks{queue="q",state="waiting"} 0`, `queue_oldest_waiting_seconds{queue="q"} 0`)
 	change("second")
-	late := attempt(3, scheduler.Success)
-	late.Submits = []*scheduler.Submit{submit("a/1", "q", atOnce)}
+	late := attempt(3, record.Success)
+	late.Submits = []*record.Submit{submit("a/1", "q", atOnce)}
 	change("third")
 	o.apply(0, late)
 	o.expect(`reruns_total{cause="incomplete",queue="q"} 1`, `reruns_total{cause="blocked",queue="q"} 1`, `reruns_total{cause="outdated",queue="q"} 1`,
@@ -161,8 +162,8 @@ func TestFiguresOfReruns(t *testing.T) {
 
 func TestWaitBeginsWhenTaskCanStart(t *testing.T) {
 	o := newObserved(t)
-	o.apply(0, submit("a", "retried", atOnce), submit("b", "dependent", scheduler.Timing{After: []string{"a"}, AfterWhen: scheduler.AllFinished}),
-		submit("c", "delayed", scheduler.Timing{At: 101e9}))
+	o.apply(0, submit("a", "retried", atOnce), submit("b", "dependent", record.Timing{After: []string{"a"}, AfterWhen: record.AllFinished}),
+		submit("c", "delayed", record.Timing{At: 101e9}))
 	ages := func(retried, dependent, delayed int) {
 		t.Helper()
 		for queue, age := range map[string]int{"retried": retried, "dependent": dependent, "delayed": delayed} {
@@ -171,9 +172,9 @@ func TestWaitBeginsWhenTaskCanStart(t *testing.T) {
 	}
 	o.apply(90)
 	ages(90, 0, 0)
-	o.apply(0, &scheduler.Cancel{ID: "a"})
+	o.apply(0, &record.Cancel{ID: "a"})
 	o.apply(10)
-	o.apply(5, &scheduler.Retry{ID: "a"})
+	o.apply(5, &record.Retry{ID: "a"})
 	o.apply(1)
 	ages(1, 16, 6)
 }
@@ -199,7 +200,7 @@ func TestScrapeReadsTasksInPages(t *testing.T) {
 func TestQueueLabelsAreBounded(t *testing.T) {
 	o := newObserved(t)
 	use := func(after int64, queue string) {
-		o.apply(after, submit(queue, queue, atOnce), &scheduler.Cancel{ID: queue})
+		o.apply(after, submit(queue, queue, atOnce), &record.Cancel{ID: queue})
 	}
 	for i := range MaxCountedQueues + 9 {
 		use(1, fmt.Sprint("q", i))
@@ -218,7 +219,7 @@ func TestTaskLogNeverBlocks(t *testing.T) {
 		o.observer.Log = NewTaskLog(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level})))
 		o.apply(0, workerUp)
 		for i := range bufferedLines {
-			o.apply(0, submit(fmt.Sprint(i), "q", atOnce), report(fmt.Sprint(i), 1, scheduler.Permanent, "panic: private"))
+			o.apply(0, submit(fmt.Sprint(i), "q", atOnce), report(fmt.Sprint(i), 1, record.Permanent, "panic: private"))
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -255,13 +256,13 @@ func TestTasksDoNotWaitForCollector(t *testing.T) {
 func TestSpansOfOneEntryAreBounded(t *testing.T) {
 	o, recorder := newObserved(t), tracetest.NewSpanRecorder()
 	const queue = 1000 // less than the tasks that one entry can cancel
-	o.apply(0, &scheduler.OpenJob{ID: "job"})
+	o.apply(0, &record.OpenJob{ID: "job"})
 	for i := range queue + 10 {
-		o.apply(0, &scheduler.Submit{ID: fmt.Sprint(i), Kind: scheduler.Run, Job: "job"})
+		o.apply(0, &record.Submit{ID: fmt.Sprint(i), Kind: record.Run, Job: "job"})
 	}
 	spans := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("")
 	o.observer.Tracer = &Tracer{spans: spans, queue: queue, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
-	o.apply(1, &scheduler.CancelJob{ID: "job"})
+	o.apply(1, &record.CancelJob{ID: "job"})
 	if len(recorder.Ended()) != queue {
 		t.Errorf("%d spans", len(recorder.Ended()))
 	}
@@ -286,7 +287,7 @@ func TestFoldContinuesTraceOfItsTask(t *testing.T) {
 	for i := range tasks {
 		id := fmt.Sprint(i)
 		o.apply(0, submit(id, "q", atOnce))
-		origin := tracer.origin(o.state, &scheduler.TaskRecord{ID: id + "/fold", FoldOf: id})
+		origin := tracer.origin(o.state, &record.Task{ID: id + "/fold", FoldOf: id})
 		if got, want := traceparent.Format(origin), tracer.RunSpan(o.state, o.state.Task(id)); got != want {
 			t.Fatalf("the fold comes from %q, not from %q", got, want)
 		}
@@ -302,7 +303,7 @@ func TestFoldContinuesTraceOfItsTask(t *testing.T) {
 // wholeTask returns an entry with all events of one task.
 func wholeTask(o *observedState) fsm.Applied {
 	o.observer.Log = NewTaskLog(slog.New(slog.NewTextHandler(o.Output(), nil)))
-	return o.apply(0, workerUp, submit("a", "q", atOnce), report("a", 1, scheduler.Success, ""))
+	return o.apply(0, workerUp, submit("a", "q", atOnce), report("a", 1, record.Success, ""))
 }
 
 func TestObservingAllocatesNothing(t *testing.T) {
@@ -326,7 +327,7 @@ func BenchmarkObserveTask(b *testing.B) {
 func BenchmarkScrape100kTasks(b *testing.B) {
 	o := newObserved(b)
 	for i := range 100_000 {
-		o.apply(0, submit(fmt.Sprint(i), "q", scheduler.Timing{At: int64(time.Hour)}))
+		o.apply(0, submit(fmt.Sprint(i), "q", record.Timing{At: int64(time.Hour)}))
 	}
 	o.apply(0, submit("last", "q", atOnce))
 	for b.Loop() {
@@ -336,9 +337,9 @@ func BenchmarkScrape100kTasks(b *testing.B) {
 
 func TestWorkerThatIsSetAside(t *testing.T) {
 	o := newObserved(t)
-	o.apply(0, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}, &scheduler.WorkerUp{Worker: "x", Incarnation: 1, Slots: 1}, submit("a", "q", atOnce))
-	o.apply(0, report("a", 1, scheduler.Unfit, "exit: cannot start"))
-	elsewhere := report("a", 2, scheduler.Success, "")
+	o.apply(0, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}, &record.WorkerUp{Worker: "x", Incarnation: 1, Slots: 1}, submit("a", "q", atOnce))
+	o.apply(0, report("a", 1, record.Unfit, "exit: cannot start"))
+	elsewhere := report("a", 2, record.Success, "")
 	elsewhere.Worker = "x"
 	o.apply(0, elsewhere)
 	o.expect(`worker_set_aside{cause="exit",worker="w"} 1`, `reruns_total{cause="worker",queue="q"} 1`, `retries_total{queue="q"} 0`)
@@ -350,14 +351,14 @@ func TestRealRetention(t *testing.T) {
 	o.expect(`retention_seconds{class="tasks"} 604800`, `limit_max{kind="refuses",limit="kept_tasks"} 2e+06`)
 	// The tasks share one value, whose size counts for each of them.
 	data := make([]byte, chunk.MaxBytes)
-	result := &chunk.Manifest{Size: scheduler.MaxResultBytes}
-	for range scheduler.MaxResultBytes / chunk.MaxBytes {
+	result := &chunk.Manifest{Size: record.MaxResultBytes}
+	for range record.MaxResultBytes / chunk.MaxBytes {
 		result.Chunks = append(result.Chunks, chunk.HashOf(data))
 	}
-	o.apply(0, &scheduler.Upload{Hash: chunk.HashOf(data), Bytes: data})
-	const tasks = scheduler.MaxFinishedBytes / scheduler.MaxResultBytes // one too many, because their records count too
+	o.apply(0, &record.Upload{Hash: chunk.HashOf(data), Bytes: data})
+	const tasks = record.MaxFinishedBytes / record.MaxResultBytes // one too many, because their records count too
 	for i := range tasks {
-		done := report(fmt.Sprint(i), 1, scheduler.Success, "")
+		done := report(fmt.Sprint(i), 1, record.Success, "")
 		done.LargeResult = result
 		o.apply(1, submit(done.Task, "q", atOnce), done)
 	}
@@ -370,18 +371,18 @@ func TestAnswersAreNoFailures(t *testing.T) {
 	o.observer.Log = NewTaskLog(slog.New(slog.NewTextHandler(&out, nil)))
 	program := []byte("program")
 	manifest, _ := chunk.Split(program)
-	attached := &scheduler.Attachments{Program: []scheduler.Executable{{Arch: "amd64", Content: manifest}}}
-	o.apply(0, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"arch:amd64", "kind:program"}},
-		&scheduler.Upload{Hash: chunk.HashOf(program), Bytes: program},
-		&scheduler.Deploy{Deployment: scheduler.Deployment{Pattern: "a", Needs: []string{"kind:program"}, Attached: attached, Methods: []string{"A.Pay"}}})
+	attached := &record.Attachments{Program: []record.Executable{{Arch: "amd64", Content: manifest}}}
+	o.apply(0, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"arch:amd64", "kind:program"}},
+		&record.Upload{Hash: chunk.HashOf(program), Bytes: program},
+		&record.Deploy{Deployment: record.Deployment{Pattern: "a", Needs: []string{"kind:program"}, Attached: attached, Methods: []string{"A.Pay"}}})
 	for id, cause := range map[string]string{"answer": "error: insufficient funds", "bug": "call: panic"} {
-		options := &scheduler.TaskOptions{Work: "program", Needs: []string{"kind:program"}}
-		o.apply(0, &scheduler.Submit{ID: id, Namespace: "a", Kind: scheduler.Run, Retries: 1, Body: []byte("\x12\x05A.Pay"), Options: options})
+		options := &record.TaskOptions{Work: "program", Needs: []string{"kind:program"}}
+		o.apply(0, &record.Submit{ID: id, Namespace: "a", Kind: record.Run, Retries: 1, Body: []byte("\x12\x05A.Pay"), Options: options})
 		for attempt := range uint32(2) {
-			failure := report(id, attempt+1, scheduler.Failure, cause)
+			failure := report(id, attempt+1, record.Failure, cause)
 			failure.Epoch = o.state.Task(id).Epoch
 			o.apply(0, failure)
-			o.apply(3600, &scheduler.Tick{})
+			o.apply(3600, &record.Tick{})
 		}
 	}
 	all := o.expect(`tasks_finished_total{queue="default",state="failed"} 2`, `tasks{queue="default",state="parked"} 1`,
@@ -400,11 +401,11 @@ func TestAnswersAreNoFailures(t *testing.T) {
 func TestSpansHaveTheNameOfTheirWork(t *testing.T) {
 	recorder := tracetest.NewSpanRecorder()
 	tracer := &Tracer{spans: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("")}
-	for want, options := range map[string]*scheduler.TaskOptions{
+	for want, options := range map[string]*record.TaskOptions{
 		"run cell": nil, "run program": {Work: "program"}, "run command": {Work: "command"}, "run resize": {Needs: []string{"handler:resize"}},
 	} {
 		recorder.Reset()
-		e := &taskEvent{task: &scheduler.TaskRecord{ID: "a", Options: options}}
+		e := &taskEvent{task: &record.Task{ID: "a", Options: options}}
 		tracer.export(trace.SpanContext{}, e, opRun, time.Time{}, time.Time{})
 		if got := recorder.Ended()[0].Name(); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -16,6 +16,7 @@ import (
 	"farm/internal/base/net/traceparent"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The IDs of a task's spans are hashes of its record, and the leader exports each span after its
@@ -29,21 +30,21 @@ const (
 	opCommit = "commit"
 )
 
-func spanHash(task *scheduler.TaskRecord, op string, attempt uint32) [sha256.Size]byte {
+func spanHash(task *record.Task, op string, attempt uint32) [sha256.Size]byte {
 	b := make([]byte, 0, 256)
 	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, uint64(task.Submitted)), attempt)
 	return sha256.Sum256(append(append(b, op...), task.ID...))
 }
 
 // spanOf returns a span of a task in the trace of origin.
-func spanOf(origin trace.SpanContext, task *scheduler.TaskRecord, op string, attempt uint32) trace.SpanContext {
+func spanOf(origin trace.SpanContext, task *record.Task, op string, attempt uint32) trace.SpanContext {
 	sum := spanHash(task, op, attempt)
 	return origin.WithSpanID(trace.SpanID(sum[:])).WithRemote(false)
 }
 
 // origin returns the span that has submitted a task. If there is none, the result has no span ID,
 // and describes a new trace.
-func (t *Tracer) origin(s *scheduler.State, task *scheduler.TaskRecord) trace.SpanContext {
+func (t *Tracer) origin(s *scheduler.State, task *record.Task) trace.SpanContext {
 	if task.Options != nil {
 		if submitter := traceparent.Parse(task.Options.Trace); submitter.IsValid() {
 			if t.ignoreParents {
@@ -67,7 +68,7 @@ func (t *Tracer) samples(id trace.TraceID) bool {
 }
 
 // RunSpan returns the traceparent of the current attempt of a task, or "" if t or task is nil.
-func (t *Tracer) RunSpan(s *scheduler.State, task *scheduler.TaskRecord) string {
+func (t *Tracer) RunSpan(s *scheduler.State, task *record.Task) string {
 	if t == nil || task == nil {
 		return ""
 	}
@@ -89,14 +90,14 @@ func (t *Tracer) record(s *scheduler.State, before uint64, events []taskEvent) {
 			t.export(origin, e, op, wall.Add(time.Duration(from-now)), wall.Add(time.Duration(to-now)))
 		}
 	}
-	exportIfNew := func(task *scheduler.TaskRecord) bool {
-		if task.Kind == scheduler.Run && task.Order > before && task.Submitted == s.Clock {
+	exportIfNew := func(task *record.Task) bool {
+		if task.Kind == record.Run && task.Order > before && task.Submitted == s.Clock {
 			export(&taskEvent{task: task}, opSubmit, s.Clock, now)
 		}
 		return true
 	}
 	s.LiveFrom(before, math.MaxInt, exportIfNew)
-	ran := map[*scheduler.TaskRecord]bool{}
+	ran := map[*record.Task]bool{}
 	for i := range events {
 		switch e := &events[i]; {
 		case e.kind == attemptAssigned:
@@ -139,7 +140,7 @@ func (t *Tracer) export(origin trace.SpanContext, e *taskEvent, op string, from,
 }
 
 // workOf returns the word for a task in the names of its spans: its handler, or else its kind.
-func workOf(t *scheduler.TaskRecord) string {
+func workOf(t *record.Task) string {
 	if t.Options == nil {
 		return string(kinds.Cell)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"farm/internal/work/kinds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // calmTime is the time without a change after which it pays to decode an object on further workers.
@@ -19,7 +20,7 @@ const calmTime = 10 * time.Second
 // worker, which saves two messages. An object between these sizes prefers its home, and stays there
 // while it changes, because another worker would decode each version. Other reads leave a home that
 // is much busier than another worker.
-func (t *Table) choose(s *scheduler.State, n *scheduler.NamespaceRecord, r *read) *Worker {
+func (t *Table) choose(s *scheduler.State, n *record.Namespace, r *read) *Worker {
 	isTiny, isLarge := n.Bytes <= kinds.TinyObjectBytes, n.Bytes > kinds.SmallObjectBytes
 	if own := t.suited(s, s.Worker(t.store.ID), r); own != nil && isTiny && own.hasFreeSlot() {
 		return own
@@ -56,20 +57,20 @@ func (t *Table) firstSuited(s *scheduler.State, from uint64, r *read) *Worker {
 }
 
 // suited returns the stream of a worker that may run a read, or nil. The record can be nil.
-func (t *Table) suited(s *scheduler.State, record *scheduler.Worker, r *read) *Worker {
-	w := t.connected(record)
-	if w == nil || slices.Contains(r.avoided, w) || !s.TakesRead(record, r.version.Deployment, r.Namespace) {
+func (t *Table) suited(s *scheduler.State, entry *record.Worker, r *read) *Worker {
+	w := t.connected(entry)
+	if w == nil || slices.Contains(r.avoided, w) || !s.TakesRead(entry, r.version.Deployment, r.Namespace) {
 		return nil
 	}
 	return w
 }
 
 // connected returns the stream of a worker that still answers, or nil. The record can be nil.
-func (t *Table) connected(record *scheduler.Worker) *Worker {
-	if record == nil || record.Silent() {
+func (t *Table) connected(entry *record.Worker) *Worker {
+	if entry == nil || entry.Silent() {
 		return nil
 	}
-	if w := t.workers[record.ID]; w != nil && w.incarnation == record.Incarnation {
+	if w := t.workers[entry.ID]; w != nil && w.incarnation == entry.Incarnation {
 		return w
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/problem"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A read leaves no task, so the table itself remembers the deployments whose reads get no answer.
@@ -75,13 +76,13 @@ func (m setbacks) addAnswer(r *read) {
 
 // current removes the series that are over, or whose deployment has gone. It returns the methods of
 // the others that a token sees, in order. limited is nil for a token without patterns.
-func (m setbacks) current(s *scheduler.State, limited *scheduler.Token, now time.Time) []method {
+func (m setbacks) current(s *scheduler.State, limited *record.Token, now time.Time) []method {
 	maps.DeleteFunc(m, func(key method, x *setback) bool {
 		d := s.DeploymentOf(x.last.Namespace)
 		return now.After(x.until) || d == nil || d.Pattern != key.pattern
 	})
 	isHidden := func(key method) bool {
-		return limited != nil && limited.CoversNamespace(m[key].last.Namespace).Code != scheduler.OK
+		return limited != nil && limited.CoversNamespace(m[key].last.Namespace).Code != record.OK
 	}
 	keys := slices.SortedFunc(maps.Keys(m), func(a, b method) int {
 		return cmp.Or(cmp.Compare(a.pattern, b.pattern), cmp.Compare(a.name, b.name))
@@ -98,7 +99,7 @@ func (r *read) hasWaitedLong(now time.Time) bool {
 
 // Problems returns the methods whose reads get no answer, as far as a token sees them. limited is nil
 // for a token without patterns. The caller holds the lock of the state.
-func (t *Table) Problems(s *scheduler.State, limited *scheduler.Token, now time.Time) (list []problem.FailingReads) {
+func (t *Table) Problems(s *scheduler.State, limited *record.Token, now time.Time) (list []problem.FailingReads) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, key := range t.unplaced.current(s, limited, now) {

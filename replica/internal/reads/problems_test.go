@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestSeriesOfTimeouts(t *testing.T) {
 	r := &read{
 		Request: Request{ReadObject: &api.ReadObject{Namespace: "acct-7", Method: "Account.Total"}},
-		version: &version{Deployment: &scheduler.Deployment{Pattern: "acct-*"}},
+		version: &version{Deployment: &record.Deployment{Pattern: "acct-*"}},
 		timeout: 10 * time.Minute,
 	}
 	m, key, now := setbacks{}, method{"acct-*", "Account.Total"}, time.Now()

@@ -8,10 +8,11 @@ import (
 	"farm/internal/program/deploycheck"
 	"farm/internal/value/schema"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // descriptionOf returns the description of a present version.
-func descriptionOf(s *scheduler.State, d *scheduler.Deployment) (*schema.Description, error) {
+func descriptionOf(s *scheduler.State, d *record.Deployment) (*schema.Description, error) {
 	kept := s.Versions(d.Pattern) // only these have descriptions
 	return deploycheck.Decode(kept[len(kept)-1].Description)
 }
@@ -20,11 +21,11 @@ func descriptionOf(s *scheduler.State, d *scheduler.Deployment) (*schema.Descrip
 // Its zero value is ready. It is safe for concurrent use.
 type Receivers struct {
 	mu    sync.Mutex
-	known map[*scheduler.Deployment][]schema.Struct
+	known map[*record.Deployment][]schema.Struct
 }
 
 // of returns the structs of a present version. It returns none if this build cannot read the description.
-func (r *Receivers) of(s *scheduler.State, d *scheduler.Deployment) []schema.Struct {
+func (r *Receivers) of(s *scheduler.State, d *record.Deployment) []schema.Struct {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	structs, isKnown := r.known[d]
@@ -32,9 +33,9 @@ func (r *Receivers) of(s *scheduler.State, d *scheduler.Deployment) []schema.Str
 		return structs
 	}
 	if r.known == nil {
-		r.known = map[*scheduler.Deployment][]schema.Struct{}
+		r.known = map[*record.Deployment][]schema.Struct{}
 	}
-	maps.DeleteFunc(r.known, func(old *scheduler.Deployment, _ []schema.Struct) bool { return !slices.Contains(s.Deployments(), old) })
+	maps.DeleteFunc(r.known, func(old *record.Deployment, _ []schema.Struct) bool { return !slices.Contains(s.Deployments(), old) })
 	if description, err := descriptionOf(s, d); err == nil {
 		structs = description.Structs
 	}
@@ -61,6 +62,6 @@ func (r *Receivers) Zero(s *scheduler.State, namespace, field string) (schema.Ze
 }
 
 // AreChecked returns schema.Struct.ChecksReceivers for a present version.
-func (r *Receivers) AreChecked(s *scheduler.State, d *scheduler.Deployment) bool {
+func (r *Receivers) AreChecked(s *scheduler.State, d *record.Deployment) bool {
 	return slices.ContainsFunc(r.of(s, d), func(sender schema.Struct) bool { return sender.ChecksReceivers })
 }

@@ -15,6 +15,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // encodeWork checks a request, and returns its api.Work.
@@ -45,14 +46,14 @@ func encodeWork(q *api.ReadObject) ([]byte, *api.Error) {
 
 // version is the present version of a deployment, with the parts that all its reads share.
 type version struct {
-	*scheduler.Deployment
+	*record.Deployment
 	marked    map[string]bool // the methods that permit reads
 	attached  *api.Attachments
 	resources *api.Resources
 	grants    []string
 }
 
-func newVersion(s *scheduler.State, d *scheduler.Deployment) (*version, error) {
+func newVersion(s *scheduler.State, d *record.Deployment) (*version, error) {
 	description, err := descriptionOf(s, d)
 	if err != nil {
 		return nil, err
@@ -104,10 +105,10 @@ func (r *read) outcomeOf(c *api.Complete, worker string) *api.Task {
 	v := &api.Task{Namespace: r.Namespace, Method: r.Method, DeploymentVersion: r.version.Version, Worker: worker, Took: c.Took,
 		Stdout: o.GetStdout(), Stderr: o.GetStderr(), StdoutCut: o.GetStdoutCut(), StderrCut: o.GetStderrCut()}
 	if c.Ending != api.Ending_SUCCESS {
-		v.State, v.Error = scheduler.Failed.String(), o.GetError()
+		v.State, v.Error = record.Failed.String(), o.GetError()
 		return v
 	}
-	v.State, v.Value, v.ValueMissing = scheduler.Succeeded.String(), o.GetValue(), o.GetValueMissing()
+	v.State, v.Value, v.ValueMissing = record.Succeeded.String(), o.GetValue(), o.GetValueMissing()
 	if len(o.GetEncoded()) == 1 {
 		v.Encoded = o.Encoded[0]
 	}

@@ -12,6 +12,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxCopies is the number of copies that the table remembers for all workers. A forgotten copy is sent again.
@@ -59,9 +60,9 @@ func (t *Table) Disconnect(w *Worker) {
 
 // Applied forgets the copies of removed namespaces, because a new namespace of the same name counts
 // its versions from 1 again. The caller holds the lock of the state.
-func (t *Table) Applied(effects []scheduler.Effect) {
+func (t *Table) Applied(effects []record.Effect) {
 	for i := range effects {
-		if e := &effects[i]; e.Kind == scheduler.NamespaceRemoved {
+		if e := &effects[i]; e.Kind == record.NamespaceRemoved {
 			t.forget(e.Namespace)
 		}
 	}
@@ -76,7 +77,7 @@ func (t *Table) forget(namespace string) {
 }
 
 // send gives a read to a worker.
-func (t *Table) send(s *scheduler.State, n *scheduler.NamespaceRecord, r *read, w *Worker) {
+func (t *Table) send(s *scheduler.State, n *record.Namespace, r *read, w *Worker) {
 	if len(w.copies) > maxCopies/len(t.workers) {
 		clear(w.copies)
 	}
@@ -109,7 +110,7 @@ func (t *Table) send(s *scheduler.State, n *scheduler.NamespaceRecord, r *read, 
 }
 
 // updateCopy returns the items that the worker's copy of a namespace lacks, or nil if it is current.
-func (w *Worker) updateCopy(s *scheduler.State, n *scheduler.NamespaceRecord) *api.Load {
+func (w *Worker) updateCopy(s *scheduler.State, n *record.Namespace) *api.Load {
 	had, known := w.copies[n.Name]
 	if known && had.version == n.Version {
 		return nil
@@ -118,7 +119,7 @@ func (w *Worker) updateCopy(s *scheduler.State, n *scheduler.NamespaceRecord) *a
 	if had.version >= n.Cleared {
 		load.Since = had.version
 	}
-	s.StoredItems(n.Name, 0, func(it scheduler.Item, version uint64) {
+	s.StoredItems(n.Name, 0, func(it record.Item, version uint64) {
 		if it.Manifest != nil {
 			sent.chunks = append(sent.chunks, it.Manifest)
 		}

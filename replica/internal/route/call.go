@@ -6,7 +6,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Call is the request of a client, with the function that sends the answer. Reply must be
@@ -14,8 +14,8 @@ import (
 // ended, the call needs no answer, but must free its credit: see DropIfAbandoned.
 type Call struct {
 	*api.Call
-	Stream        *Stream          // the client's stream; nil if the call does not depend on one
-	Limited       *scheduler.Token // token of the call if it has patterns; set by authorize
+	Stream        *Stream       // the client's stream; nil if the call does not depend on one
+	Limited       *record.Token // token of the call if it has patterns; set by authorize
 	Reply         func(*api.Reply)
 	waitsUntil    time.Time // end of the wait for a leader; zero before that wait
 	RoomWait      *RoomWait // of a submission that may wait for room; set by the leader
@@ -40,24 +40,24 @@ func (c *Call) FailWith(e *api.Error) {
 }
 
 // Refuse answers a call with the reason why the scheduler refused its command.
-func (c *Call) Refuse(r scheduler.Result) {
+func (c *Call) Refuse(r record.Result) {
 	c.FailWith(apiconv.Refusal(r))
 }
 
 // Request returns a command as the request of the call's token. The caller must propose it.
-func (c *Call) Request(cmd scheduler.Command) scheduler.Command {
+func (c *Call) Request(cmd record.Command) record.Command {
 	c.doubt.proposed = true
-	return scheduler.WithToken(c.By, cmd)
+	return record.WithToken(c.By, cmd)
 }
 
 // RoomWait describes the wait of a submission for room.
 type RoomWait struct {
 	Since, Until time.Time
-	Task         scheduler.Submit // without its body
-	ForMemory    bool             // it waits for memory, and not for a place in its queue or namespace
-	Why          string           // message of the scheduler that refused the submission
-	Timer        *time.Timer      // fires at Until; nil until the submission enters the waiting room
-	Bytes        int64            // its part of MaxKeptRequestBytes
-	Emptied      bool             // the submission has lost its work, because that limit was reached
-	Recalled     bool             // the client has been asked to repeat the submission, and this call only keeps its position
+	Task         record.Submit // without its body
+	ForMemory    bool          // it waits for memory, and not for a place in its queue or namespace
+	Why          string        // message of the scheduler that refused the submission
+	Timer        *time.Timer   // fires at Until; nil until the submission enters the waiting room
+	Bytes        int64         // its part of MaxKeptRequestBytes
+	Emptied      bool          // the submission has lost its work, because that limit was reached
+	Recalled     bool          // the client has been asked to repeat the submission, and this call only keeps its position
 }

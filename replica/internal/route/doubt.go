@@ -2,7 +2,7 @@ package route
 
 import (
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The leader checks and plans a call from its state, without a barrier, because the log confirms the result. A
@@ -33,7 +33,7 @@ func (d doubt) covers(code api.Code) bool {
 // beginDoubt prepares the calls that this node is about to handle.
 func (n *Router) beginDoubt(calls []*Call, leads bool, level uint64) {
 	for _, c := range calls {
-		c.doubt = doubt{current: c.doubt.current, lowLevel: level < scheduler.NewestLevel}
+		c.doubt = doubt{current: c.doubt.current, lowLevel: level < record.NewestLevel}
 		if leads && (!c.Stale || !isRead(c.Call)) {
 			c.doubt.again = n.again
 		}

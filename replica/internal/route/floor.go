@@ -10,10 +10,10 @@ import (
 
 	"farm/internal/api"
 	"farm/replica/internal/background"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-// A node whose state is below scheduler.FloorLevel serves no client and no worker, and forwards
+// A node whose state is below record.FloorLevel serves no client and no worker, and forwards
 // nothing, because the leader may be below the floor too. A request waits for the floor as it waits
 // for a leader: up to HoldTime, after which its sender is told to try again. Package membership
 // explains how the state reaches the floor.
@@ -69,5 +69,5 @@ func (n *Router) holdForFloor(calls []*Call) []*Call {
 
 func (n *Router) explainLowLevel() string {
 	return fmt.Sprintf("node %s waits for a leader, or has not caught up: its state has feature level %d, and needs %d",
-		n.store.ID, n.store.Level(), scheduler.FloorLevel)
+		n.store.ID, n.store.Level(), record.FloorLevel)
 }

@@ -26,6 +26,7 @@ import (
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // HoldTime is the longest wait of a call for a leader. It is longer than an election.
@@ -248,7 +249,7 @@ func (n *Router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 func (n *Router) Handle(calls []*Call) {
 	var reads []*Call
 	leads, level := n.store.Leads(), n.store.Level()
-	if level < scheduler.FloorLevel {
+	if level < record.FloorLevel {
 		calls = n.holdForFloor(calls)
 	}
 	n.beginDoubt(calls, leads, level)

@@ -13,6 +13,7 @@ import (
 	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Guard recognises the callers of this node and checks their rights. It also gets this node the
@@ -33,7 +34,7 @@ func NewGuard(keys *Keyring, st *store.Store, others *peers.Pool, log *slog.Logg
 // in a farm that still accepts such callers.
 type Caller struct {
 	node bool   // it has the key of a node
-	By   string // ID of its token; see scheduler.NodePrefix for nodes
+	By   string // ID of its token; see record.NodePrefix for nodes
 }
 
 // Refusals of connections. The code Unauthenticated is final.
@@ -51,8 +52,8 @@ func (n *Guard) identify(p *gate.Peer) (who Caller, err error) {
 	case n.keys.Open():
 		return who, nil
 	case p.Self:
-		return Caller{true, scheduler.NodePrefix + n.store.ID}, nil
-	case p.Chain == nil && (n.keys.Newcomer() || n.keys.Stage() == scheduler.StageSecured):
+		return Caller{true, record.NodePrefix + n.store.ID}, nil
+	case p.Chain == nil && (n.keys.Newcomer() || n.keys.Stage() == record.StageSecured):
 		return who, ErrNoToken
 	case p.Chain == nil:
 		return who, nil
@@ -67,7 +68,7 @@ func (n *Guard) identify(p *gate.Peer) (who Caller, err error) {
 // identifyKey returns the caller that holds a key.
 func (n *Guard) identifyKey(key credential.Fingerprint) (who Caller, err error) {
 	if m := n.keys.trust.Load().Member(key); m != nil {
-		return Caller{true, scheduler.NodePrefix + m.Node}, nil
+		return Caller{true, record.NodePrefix + m.Node}, nil
 	}
 	err = errUndecided // stays if the node is stopping
 	n.store.FSM.View(func(s *scheduler.State) {

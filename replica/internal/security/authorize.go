@@ -15,49 +15,50 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/gate"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A request passes up to four checks. Methods and calls without a rule are refused.
 //
 //   - CheckMethod checks the role for the gRPC method.
 //   - CheckCall checks the role and the names of a call, before the node reads or plans anything.
-//   - The scheduler checks each command when it applies it, see scheduler.As.
+//   - The scheduler checks each command when it applies it, see record.As.
 //   - The service removes objects from the answer to which the token does not apply.
 
 // rule describes who may make a request.
 type rule struct {
-	right     scheduler.Right // a token needs one of these rights; 0: the request is only for nodes
-	needsKey  bool            // callers without a token are refused, even if the farm still accepts them
-	namespace string          // objects to which the token must apply; can be empty
+	right     record.Right // a token needs one of these rights; 0: the request is only for nodes
+	needsKey  bool         // callers without a token are refused, even if the farm still accepts them
+	namespace string       // objects to which the token must apply; can be empty
 	task      string
 	job       string
 	schedule  string
 	queue     string
 }
 
-const anyRight = ^scheduler.Right(0)
+const anyRight = ^record.Right(0)
 
 // readsTask has the rights that permit a look at the outcome of a task to which the token applies.
-const readsTask = scheduler.MayRead | scheduler.MayCall
+const readsTask = record.MayRead | record.MayCall
 
 var methodRules = map[string]rule{
 	api.Farm_Do_FullMethodName:          {right: anyRight}, // ruleOf has the rules of calls
 	api.Farm_One_FullMethodName:         {right: anyRight},
 	api.Farm_Watch_FullMethodName:       {right: readsTask},
-	api.Farm_Backup_FullMethodName:      {right: scheduler.MayManage},
-	api.Workers_Attach_FullMethodName:   {right: scheduler.MayWork | scheduler.MayCompute},
-	api.Locator_Locate_FullMethodName:   {right: scheduler.MayWork | scheduler.MayCompute},
-	api.Relay_Carry_FullMethodName:      {right: scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Offer_FullMethodName:      {right: scheduler.MayRun | scheduler.MayCall | scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Put_FullMethodName:        {right: scheduler.MayRun | scheduler.MayCall | scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Get_FullMethodName:        {right: readsTask | scheduler.MayCompute}, // only readers of a value know the hashes of its chunks; see also ChunkWorker
+	api.Farm_Backup_FullMethodName:      {right: record.MayManage},
+	api.Workers_Attach_FullMethodName:   {right: record.MayWork | record.MayCompute},
+	api.Locator_Locate_FullMethodName:   {right: record.MayWork | record.MayCompute},
+	api.Relay_Carry_FullMethodName:      {right: record.MayWork | record.MayCompute},
+	api.Parts_Offer_FullMethodName:      {right: record.MayRun | record.MayCall | record.MayWork | record.MayCompute},
+	api.Parts_Put_FullMethodName:        {right: record.MayRun | record.MayCall | record.MayWork | record.MayCompute},
+	api.Parts_Get_FullMethodName:        {right: readsTask | record.MayCompute}, // only readers of a value know the hashes of its chunks; see also ChunkWorker
 	api.Copies_Store_FullMethodName:     {needsKey: true},
 	api.Copies_Fetch_FullMethodName:     {needsKey: true},
 	api.Copies_Fence_FullMethodName:     {needsKey: true},
-	api.Copies_Tidy_FullMethodName:      {right: scheduler.MayManage},
-	api.Peers_Info_FullMethodName:       {right: scheduler.MayManage},
-	api.Peers_Remove_FullMethodName:     {right: scheduler.MayManage},
-	api.Peers_HandOver_FullMethodName:   {right: scheduler.MayManage},
+	api.Copies_Tidy_FullMethodName:      {right: record.MayManage},
+	api.Peers_Info_FullMethodName:       {right: record.MayManage},
+	api.Peers_Remove_FullMethodName:     {right: record.MayManage},
+	api.Peers_HandOver_FullMethodName:   {right: record.MayManage},
 	api.Peers_Join_FullMethodName:       {needsKey: true},
 	api.Peers_StoreLoops_FullMethodName: {needsKey: true},
 	api.Peers_GetTrust_FullMethodName:   {needsKey: true},
@@ -66,13 +67,13 @@ var methodRules = map[string]rule{
 	healthpb.Health_List_FullMethodName:  {right: anyRight},
 	healthpb.Health_Watch_FullMethodName: {right: anyRight},
 
-	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName:      {right: scheduler.MayRead},
-	reflectionalphapb.ServerReflection_ServerReflectionInfo_FullMethodName: {right: scheduler.MayRead},
+	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName:      {right: record.MayRead},
+	reflectionalphapb.ServerReflection_ServerReflectionInfo_FullMethodName: {right: record.MayRead},
 }
 
 // ruleOf returns the rule of a call.
 func ruleOf(c *api.Call) rule {
-	const read, run = scheduler.MayRead, scheduler.MayRun
+	const read, run = record.MayRead, record.MayRun
 	switch op := c.Op.(type) {
 	case *api.Call_Status:
 		return statusRule(op.Status)
@@ -101,9 +102,9 @@ func ruleOf(c *api.Call) rule {
 	case *api.Call_ListDeployments, *api.Call_GetDeployment, *api.Call_ListMessages, *api.Call_GetStep, *api.Call_ListLoops:
 		return rule{right: read} // their views apply the patterns of the token
 	case *api.Call_ListMethods:
-		return rule{right: read | scheduler.MayCall, namespace: op.ListMethods.GetNamespace()}
+		return rule{right: read | record.MayCall, namespace: op.ListMethods.GetNamespace()}
 	case *api.Call_ReadObject: // it runs code, so it needs the right of a call; readObject checks the method
-		return rule{right: run | scheduler.MayCall, namespace: op.ReadObject.GetNamespace()}
+		return rule{right: run | record.MayCall, namespace: op.ReadObject.GetNamespace()}
 	case *api.Call_GetSchedule:
 		return rule{right: read, schedule: op.GetSchedule.GetName()}
 
@@ -118,20 +119,20 @@ func ruleOf(c *api.Call) rule {
 	case *api.Call_KeepReceipt, *api.Call_OpenStep, *api.Call_ChangeStep, *api.Call_Deploy, *api.Call_RemoveDeployment:
 		return rule{right: run}
 	case *api.Call_Submit, *api.Call_Detach:
-		return rule{right: run | scheduler.MayCall}
+		return rule{right: run | record.MayCall}
 	case *api.Call_Hear, *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
 		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob, *api.Call_LimitJob, *api.Call_RemoveJob, *api.Call_Commit:
 		return rule{right: run}
 
 	case *api.Call_SetQueue:
-		return rule{right: scheduler.MayConfigure, queue: op.SetQueue.GetName()}
+		return rule{right: record.MayConfigure, queue: op.SetQueue.GetName()}
 	case *api.Call_Enroll:
-		return rule{right: scheduler.MayJoin, needsKey: true}
+		return rule{right: record.MayJoin, needsKey: true}
 	case *api.Call_DrainWorker, *api.Call_StopWorker, *api.Call_Secure, *api.Call_ConfirmBackup, *api.Call_Unpause:
-		return rule{right: scheduler.MayManage}
+		return rule{right: record.MayManage}
 	case *api.Call_CreateToken, *api.Call_ListTokens, *api.Call_RemoveToken, *api.Call_HandOverToken, *api.Call_RenewToken,
 		*api.Call_ReadAudit, *api.Call_RequireTokens, *api.Call_RotateAuthority:
-		return rule{right: scheduler.MayManage, needsKey: true}
+		return rule{right: record.MayManage, needsKey: true}
 	}
 	return rule{}
 }
@@ -171,14 +172,14 @@ func (n *Guard) ReaderAt(p *gate.Peer) (token string, onlyReads bool) {
 	}
 	n.store.FSM.View(func(s *scheduler.State) {
 		t, result := s.ValidToken(who.By)
-		onlyReads = result.Code != scheduler.OK || t.May(anyRight&^scheduler.MayRead).Code != scheduler.OK
+		onlyReads = result.Code != record.OK || t.May(anyRight&^record.MayRead).Code != record.OK
 	})
 	return who.By, onlyReads
 }
 
 // DeniedError returns the gRPC error for the result of a check, or nil if the check has passed.
-func DeniedError(r scheduler.Result) error {
-	if r.Code == scheduler.OK {
+func DeniedError(r record.Result) error {
+	if r.Code == record.OK {
 		return nil
 	}
 	return status.Error(codes.PermissionDenied, r.Detail)
@@ -186,17 +187,17 @@ func DeniedError(r scheduler.Result) error {
 
 // check applies the rule to the token by. It returns the token if the answer may contain objects
 // to which it does not apply.
-func (r rule) check(s *scheduler.State, by string) (limited *scheduler.Token, result scheduler.Result) {
+func (r rule) check(s *scheduler.State, by string) (limited *record.Token, result record.Result) {
 	t, result := s.ValidToken(by)
-	if result.Code == scheduler.OK {
+	if result.Code == record.OK {
 		result = t.May(r.right)
 	}
 	switch {
-	case result.Code != scheduler.OK || t.Unrestricted():
+	case result.Code != record.OK || t.Unrestricted():
 		return nil, result
 	case r.namespace != "":
 		result = t.CoversNamespace(r.namespace)
-	case r.right == scheduler.MayConfigure:
+	case r.right == record.MayConfigure:
 		result = t.OwnsQueue(r.queue)
 	case r.queue != "":
 		result = t.CoversQueue(r.queue)
@@ -206,30 +207,30 @@ func (r rule) check(s *scheduler.State, by string) (limited *scheduler.Token, re
 		result = t.CoversSchedule(s.Schedule(r.schedule))
 	case r.task != "":
 		result = t.CoversTask(s.Task(r.task))
-		if result.Code != scheduler.OK && s.FeedsHandlerOf(t, r.task) {
-			return nil, scheduler.Result{Code: scheduler.OK}
+		if result.Code != record.OK && s.FeedsHandlerOf(t, r.task) {
+			return nil, record.Result{Code: record.OK}
 		}
 	}
 	return t, result
 }
 
 // CheckCall applies the rule of a call. It returns the token of the call if that has patterns.
-func CheckCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refusal *api.Error) {
+func CheckCall(s *scheduler.State, c *api.Call) (limited *record.Token, refusal *api.Error) {
 	r, stage := ruleOf(c), s.Trust().Stage
 	switch {
 	case r.right == 0:
 		return nil, warning.UnknownCall()
-	case r.needsKey && stage < scheduler.StageTokens:
+	case r.needsKey && stage < record.StageTokens:
 		return nil, errs.API(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
 	case c.By == "" && r.needsKey:
 		return nil, errs.API(api.Code_DENIED, "%s", errs.Reason(ErrNoToken))
-	case c.By == "" && stage == scheduler.StageSecured: // the call arrived earlier; its client may have a token by now
+	case c.By == "" && stage == record.StageSecured: // the call arrived earlier; its client may have a token by now
 		return nil, errs.API(api.Code_UNAVAILABLE, "%s", errs.Reason(ErrNoToken))
 	case c.By == "":
 		return nil, nil
 	}
 	limited, result := r.check(s, c.By)
-	if result.Code != scheduler.OK {
+	if result.Code != record.OK {
 		return nil, errs.API(api.Code_DENIED, "%s", ExplainTakenID(s, limited, c, result).Detail)
 	}
 	if OnlyCalls(limited) {

@@ -12,6 +12,7 @@ import (
 	"farm/internal/credential"
 	"farm/replica/internal/gate"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const needsTLS = "this farm is secured, and accepts tokens from other machines only with TLS: use https:// with the same port"
@@ -53,7 +54,7 @@ func (n *Guard) CheckBearer(r *http.Request) error {
 	}
 	err = errUndecided // stays if the node is stopping
 	n.store.FSM.View(func(s *scheduler.State) {
-		limited, result := rule{right: scheduler.MayRead}.check(s, who.By)
+		limited, result := rule{right: record.MayRead}.check(s, who.By)
 		err = DeniedError(result)
 		if limited != nil {
 			err = status.Error(codes.PermissionDenied, "metrics describe the whole farm, so they need a token without patterns")

@@ -14,7 +14,7 @@ import (
 	"farm/internal/credential"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A node joins a secured farm in three steps. With its token, it enrols its own key. With that key,
@@ -80,7 +80,7 @@ func (n *Guard) FetchTrust(ctx context.Context, p peers.Probe) error {
 	if err != nil {
 		return err
 	}
-	t, err := scheduler.DecodeTrust(r.Record)
+	t, err := record.DecodeTrust(r.Record)
 	if err == nil {
 		n.keys.Learn(t)
 	}

@@ -11,13 +11,13 @@ import (
 
 	"farm/internal/base/disk"
 	"farm/internal/credential"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Files in the data folder. Each ends with the CRC-32 of its content.
 const (
 	KeyFile   = "node.key"           // secret of the node
-	TrustFile = credential.TrustFile // newest scheduler.Trust that the node knows; missing in an open farm
+	TrustFile = credential.TrustFile // newest record.Trust that the node knows; missing in an open farm
 )
 
 func writeChecked(dir, name string, content []byte) error {
@@ -42,16 +42,16 @@ func readChecked(dir, name string) ([]byte, error) {
 
 // ReadKeys returns the secret and the trust in a data folder. The secret is nil if the node has
 // none yet.
-func ReadKeys(dir string) (*credential.Secret, *scheduler.Trust, error) {
+func ReadKeys(dir string) (*credential.Secret, *record.Trust, error) {
 	key, err1 := readChecked(dir, KeyFile)
-	record, err2 := readChecked(dir, TrustFile)
-	trust, err3 := scheduler.DecodeTrust(record)
+	entry, err2 := readChecked(dir, TrustFile)
+	trust, err3 := record.DecodeTrust(entry)
 	switch err := errors.Join(err1, err2, err3); {
 	case err != nil:
 		return nil, nil, err
 	case len(key) == len(credential.Secret{}):
 		return (*credential.Secret)(key), trust, nil
-	case record != nil:
+	case entry != nil:
 		return nil, nil, fmt.Errorf("%s is missing: remove the node, and let it join again with an empty folder", filepath.Join(dir, KeyFile))
 	}
 	return nil, trust, nil
@@ -67,8 +67,8 @@ func NodeToken(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if trust.Stage < scheduler.StageTokens {
+	if trust.Stage < record.StageTokens {
 		return "", fmt.Errorf("%s: %w", dir, ErrOpen)
 	}
-	return credential.Token{Role: string(scheduler.RoleAdmin), Authority: AuthorityOf(trust).Fingerprints()[0], Secret: *secret}.Text(), nil
+	return credential.Token{Role: string(record.RoleAdmin), Authority: AuthorityOf(trust).Fingerprints()[0], Secret: *secret}.Text(), nil
 }

@@ -15,12 +15,12 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/store"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Keyring has the key and the certificate of this node, and recognises the other nodes.
 //
-// Nodes recognise each other by the keys in scheduler.Trust, and not by certificates. So a removed
+// Nodes recognise each other by the keys in record.Trust, and not by certificates. So a removed
 // node gains nothing from its copy of the authority, and dates never lock a member out. Only a node
 // that has no Trust yet relies on the authority in its token.
 //
@@ -33,7 +33,7 @@ type Keyring struct {
 	token     *credential.Token     // Config.Token, or nil
 	founder   *credential.Authority // authority of a token that can found a farm, or nil
 
-	trust   atomic.Pointer[scheduler.Trust]
+	trust   atomic.Pointer[record.Trust]
 	changed chan struct{} // holds a token when connections may have become invalid
 	// settled is the version of the newest Trust that is on disk, and that all connections satisfy.
 	settled atomic.Uint64
@@ -70,7 +70,7 @@ func ReadKeyring(dir, node string, token *credential.Token) (*Keyring, error) {
 	return newKeyring(dir, node, secret, trust, token)
 }
 
-func newKeyring(dir, node string, secret *credential.Secret, trust *scheduler.Trust, token *credential.Token) (k *Keyring, err error) {
+func newKeyring(dir, node string, secret *credential.Secret, trust *record.Trust, token *credential.Token) (k *Keyring, err error) {
 	k = &Keyring{dir: dir, node: node, secret: *secret, Key: secret.Fingerprint(), token: token, changed: make(chan struct{}, 1)}
 	k.trust.Store(trust)
 	k.settled.Store(trust.Version)
@@ -83,17 +83,17 @@ func newKeyring(dir, node string, secret *credential.Secret, trust *scheduler.Tr
 // EmptyKeyring returns the keyring of an open node without a data folder.
 func EmptyKeyring() *Keyring {
 	k := &Keyring{}
-	k.trust.Store(&scheduler.Trust{})
+	k.trust.Store(&record.Trust{})
 	return k
 }
 
 // StoredAuthority returns an authority in the form for the state.
-func StoredAuthority(a *credential.Authority) scheduler.Authority {
-	return scheduler.Authority{Certificate: a.Chain[0], PrivateKey: a.PrivateKey}
+func StoredAuthority(a *credential.Authority) record.Authority {
+	return record.Authority{Certificate: a.Chain[0], PrivateKey: a.PrivateKey}
 }
 
 // AuthorityOf returns the authority of a farm, or nil if it has none.
-func AuthorityOf(t *scheduler.Trust) *credential.Authority {
+func AuthorityOf(t *record.Trust) *credential.Authority {
 	if t.Generation == 0 {
 		return nil
 	}
@@ -101,13 +101,13 @@ func AuthorityOf(t *scheduler.Trust) *credential.Authority {
 }
 
 // Stage returns the stage of the newest Trust that the node knows.
-func (k *Keyring) Stage() scheduler.Stage { return k.trust.Load().Stage }
+func (k *Keyring) Stage() record.Stage { return k.trust.Load().Stage }
 
 // Open reports whether the node has nothing by which it could recognise others.
-func (k *Keyring) Open() bool { return k.token == nil && k.Stage() == scheduler.StageOpen }
+func (k *Keyring) Open() bool { return k.token == nil && k.Stage() == record.StageOpen }
 
 // Newcomer reports whether the node has a token, but does not know the keys of the farm yet.
-func (k *Keyring) Newcomer() bool { return k.token != nil && k.Stage() == scheduler.StageOpen }
+func (k *Keyring) Newcomer() bool { return k.token != nil && k.Stage() == record.StageOpen }
 
 // AwaitsTrust reports whether the node has a token, but no Trust on its disk.
 func (k *Keyring) AwaitsTrust() bool { return k.token != nil && k.settled.Load() == 0 }
@@ -117,26 +117,26 @@ func (k *Keyring) TrustVersion() uint64 { return k.settled.Load() }
 
 // Founding returns the command that secures a new farm with the node's secret, or nil if the node
 // has no such secret.
-func (k *Keyring) Founding() *scheduler.Secure {
+func (k *Keyring) Founding() *record.Secure {
 	if k.founder == nil {
 		return nil
 	}
-	return &scheduler.Secure{Stage: scheduler.StageSecured, Authority: StoredAuthority(k.founder), Admin: k.token.Secret.Fingerprint()}
+	return &record.Secure{Stage: record.StageSecured, Authority: StoredAuthority(k.founder), Admin: k.token.Secret.Fingerprint()}
 }
 
 // Applied follows a log entry that the node has applied. It does not block.
 func (k *Keyring) Applied(a store.Applied) {
 	k.Learn(a.State.Trust())
 	for _, c := range a.Commands {
-		switch scheduler.WithoutToken(c).(type) {
-		case *scheduler.RemoveToken, *scheduler.HandOverToken:
+		switch record.WithoutToken(c).(type) {
+		case *record.RemoveToken, *record.HandOverToken:
 			background.Signal(k.changed)
 		}
 	}
 }
 
 // Learn adopts a Trust if it is newer than the known one. It does not block.
-func (k *Keyring) Learn(t *scheduler.Trust) {
+func (k *Keyring) Learn(t *record.Trust) {
 	for old := k.trust.Load(); t.Version > old.Version; old = k.trust.Load() {
 		if k.trust.CompareAndSwap(old, t) {
 			background.Signal(k.changed)
@@ -159,7 +159,7 @@ func (k *Keyring) Settle() error {
 }
 
 // WriteTrust replaces the Trust on disk.
-func (k *Keyring) WriteTrust(t *scheduler.Trust) error {
+func (k *Keyring) WriteTrust(t *record.Trust) error {
 	return writeChecked(k.dir, TrustFile, t.Encode())
 }
 
@@ -197,7 +197,7 @@ func (k *Keyring) verifyNode(chain []*x509.Certificate) error {
 		return credential.ErrOpenFarm
 	case t.Member(credential.KeyOf(chain[0])) != nil:
 		return nil
-	case t.Stage == scheduler.StageOpen && k.token != nil:
+	case t.Stage == record.StageOpen && k.token != nil:
 		return credential.VerifyFarm(chain, k.token.Authority)
 	case t.Generation > 0:
 		authorities := AuthorityOf(t).Fingerprints()
@@ -243,7 +243,7 @@ func (k *Keyring) serverTLS() *tls.Config {
 
 // CheckReplicator checks that a peer may use the raft port.
 func (k *Keyring) CheckReplicator(p *gate.Peer) error {
-	if k.Open() || p.Chain == nil && k.Stage() == scheduler.StageNodes { // the peer may not know of that stage yet
+	if k.Open() || p.Chain == nil && k.Stage() == record.StageNodes { // the peer may not know of that stage yet
 		return nil
 	}
 	return k.verifyNode(p.Chain)

@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // WorkerToken returns the token that limits the worker on a stream, or "" if nothing limits it.
@@ -21,7 +22,7 @@ func (n *Guard) WorkerToken(ctx context.Context) (string, error) {
 }
 
 // CheckWorker returns an error unless a token permits a worker with its name and capabilities.
-func (n *Guard) CheckWorker(ctx context.Context, token string, up *scheduler.WorkerUp) error {
+func (n *Guard) CheckWorker(ctx context.Context, token string, up *record.WorkerUp) error {
 	return n.store.Check(ctx, func() (denied error) {
 		n.store.FSM.View(func(s *scheduler.State) { denied = DeniedError(s.Permits(token, up)) })
 		return denied
@@ -48,10 +49,10 @@ func (n *Guard) busyWorker(token string, named []string) (name string, err error
 	err = errUndecided // stays if the node is stopping
 	n.store.FSM.View(func(s *scheduler.State) {
 		t, r := s.ValidToken(token)
-		if err = DeniedError(r); err != nil || t.Role != scheduler.RoleWorker {
+		if err = DeniedError(r); err != nil || t.Role != record.RoleWorker {
 			return
 		}
-		var w *scheduler.Worker
+		var w *record.Worker
 		if len(named) == 1 {
 			w = s.Worker(named[0])
 		}
@@ -68,7 +69,7 @@ func (n *Guard) busyWorker(token string, named []string) (name string, err error
 }
 
 // hasWork reports whether a worker has a task, a read, or a member of a sprint.
-func (n *Guard) hasWork(s *scheduler.State, w *scheduler.Worker) bool {
+func (n *Guard) hasWork(s *scheduler.State, w *record.Worker) bool {
 	if w.Assigned() > 0 {
 		return true
 	}

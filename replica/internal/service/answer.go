@@ -10,6 +10,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // answer sends a result from this node's state, and converts its times to calendar time. Results
@@ -52,7 +53,7 @@ func (n *Service) show(c *route.Call, view apiconv.View) {
 		addCautions(r, s, now)
 		addWaits(r, s, c.Limited, now)
 	})
-	if t := r.GetTask(); t.GetState() == scheduler.Running.String() {
+	if t := r.GetTask(); t.GetState() == record.Running.String() {
 		t.Progress = n.hub.LastProgress(t.Id)
 	}
 	r.Seq = c.Seq
@@ -69,7 +70,7 @@ func (n *Service) inlineResult(t *api.Task) {
 	}
 	var b []byte
 	if err == nil {
-		b, err = n.values.LoadItem(scheduler.Item{Manifest: m})
+		b, err = n.values.LoadItem(record.Item{Manifest: m})
 	}
 	var o api.Outcome
 	if err == nil {

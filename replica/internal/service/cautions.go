@@ -4,6 +4,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // addCautions adds their cautions to the tasks of a reply. A view cannot do that, because cautions
@@ -14,7 +15,7 @@ func addCautions(r *api.Reply, s *scheduler.State, now int64) {
 		list = []*api.Task{v}
 	}
 	for _, v := range list {
-		if v.State == scheduler.Failed.String() || v.State == scheduler.Cancelled.String() {
+		if v.State == record.Failed.String() || v.State == record.Cancelled.String() {
 			v.Cautions = apiconv.Cautions(s, s.Task(v.Id), now)
 		}
 	}

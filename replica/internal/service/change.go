@@ -17,6 +17,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxChangeTries is the number of tries to change a namespace if another change comes first each
@@ -37,7 +38,7 @@ type change struct {
 	remove bool
 	try    int    // number of tries that came too late
 	again  func() // starts the next try
-	naming scheduler.Naming
+	naming record.Naming
 	notice string // about the fields that the last try has ignored
 }
 
@@ -103,28 +104,28 @@ func (x *change) findReceipt(ledgers scheduler.Ledgers) int64 {
 	if !areKept || x.remove || (x.q.Request == "" && !ledgers.Has(x.q.Namespace)) {
 		return 0
 	}
-	x.naming = scheduler.Naming{Variable: x.q.Key, SetID: x.q.Name}
+	x.naming = record.Naming{Variable: x.q.Key, SetID: x.q.Name}
 	return ledgers.SetAt(x.repetition())
 }
 
 // repetition returns the submission that asks for the receipt of the set.
-func (x *change) repetition() *scheduler.Submit {
-	return &scheduler.Submit{ID: x.q.Id, Namespace: x.q.Namespace, Kind: scheduler.Patch, Naming: x.naming}
+func (x *change) repetition() *record.Submit {
+	return &record.Submit{ID: x.q.Id, Namespace: x.q.Namespace, Kind: record.Patch, Naming: x.naming}
 }
 
 // skip answers a set that has a receipt. The log must have that too, because it belongs to the replay of a script.
 func (x *change) skip(ranAt int64) {
 	n := x.n
-	n.store.Propose(x.c.Request(x.repetition()), func(r scheduler.Result, err error) {
+	n.store.Propose(x.c.Request(x.repetition()), func(r record.Result, err error) {
 		switch {
 		case err != nil:
 			n.router.Retry(x.c, err)
-		case r.Code == scheduler.Duplicate:
-			n.answerTask(x.c, &api.Task{Id: x.q.Id, Namespace: x.q.Namespace, State: scheduler.Succeeded.String(), RanAt: ranAt})
-		case r.Code == scheduler.Stale:
+		case r.Code == record.Duplicate:
+			n.answerTask(x.c, &api.Task{Id: x.q.Id, Namespace: x.q.Namespace, State: record.Succeeded.String(), RanAt: ranAt})
+		case r.Code == record.Stale:
 			n.router.Forward(x.c)
-		case r.Code == scheduler.Conflict:
-			x.refuseOtherContent(warning.ExistingID("task", x.q.Id, scheduler.Succeeded.String()))
+		case r.Code == record.Conflict:
+			x.refuseOtherContent(warning.ExistingID("task", x.q.Id, record.Succeeded.String()))
 		default:
 			n.refuse(x.c, r)
 		}
@@ -133,7 +134,7 @@ func (x *change) skip(ranAt int64) {
 
 // plan returns the task that makes the change. A *transfer.RefusedError or *headroom.Error is final. After other
 // errors, another try can succeed.
-func (x *change) plan() (*scheduler.Submit, error) {
+func (x *change) plan() (*record.Submit, error) {
 	if x.remove {
 		return x.planRemoval()
 	}
@@ -141,7 +142,7 @@ func (x *change) plan() (*scheduler.Submit, error) {
 }
 
 // submit submits the planned task. err is the error of plan.
-func (x *change) submit(task *scheduler.Submit, err error) {
+func (x *change) submit(task *record.Submit, err error) {
 	n := x.n
 	// Each try has its own task ID, which follows from the ID of the request. So a repeated call
 	// finds the tasks of the first one.
@@ -173,22 +174,22 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 }
 
 // isTakenBack reports whether a removal or restore has taken away the effect of a set's task.
-func (x *change) isTakenBack(t *scheduler.TaskRecord) (isGone bool) {
-	x.n.store.FSM.View(func(s *scheduler.State) { isGone = t.State == scheduler.Succeeded && s.Ledgers().Governs(t) })
+func (x *change) isTakenBack(t *record.Task) (isGone bool) {
+	x.n.store.FSM.View(func(s *scheduler.State) { isGone = t.State == record.Succeeded && s.Ledgers().Governs(t) })
 	return isGone
 }
 
 // submitEarly submits a task that waits for the rendezvous of its client, and answers the call at once.
-func (x *change) submitEarly(task *scheduler.Submit) {
+func (x *change) submitEarly(task *record.Submit) {
 	n := x.n
 	task.FollowRendezvous(x.q.Rendezvous)
-	n.store.Propose(x.c.Request(task), func(r scheduler.Result, err error) {
+	n.store.Propose(x.c.Request(task), func(r record.Result, err error) {
 		switch {
 		case err != nil:
 			n.router.Retry(x.c, err)
-		case r.Code == scheduler.Missing, r.Code == scheduler.Stale: // its chunks have expired, or it has got a receipt: start again
+		case r.Code == record.Missing, r.Code == record.Stale: // its chunks have expired, or it has got a receipt: start again
 			n.router.Forward(x.c)
-		case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
+		case r.Code != record.OK && r.Code != record.Duplicate:
 			n.refusedSubmit(x.c, r)
 		case !x.answerIfEarly(task.ID):
 			n.submitAndWait(x.c, task, x.finish)
@@ -230,9 +231,9 @@ func (x *change) awaitEarlierCall(id string) (exists bool) {
 
 // finish answers the call with the finished task, or starts the next try if another change came
 // first. The apply path may call it, so the next try needs its own goroutine.
-func (x *change) finish(t *scheduler.TaskRecord) {
+func (x *change) finish(t *record.Task) {
 	isOfOtherRendezvous := t.Rendezvous() != "" && t.Rendezvous() != x.q.Rendezvous
-	wasAbandoned := isOfOtherRendezvous && t.State == scheduler.Failed && t.Started == 0
+	wasAbandoned := isOfOtherRendezvous && t.State == record.Failed && t.Started == 0
 	switch {
 	case !t.Outdated() && !wasAbandoned:
 		v := apiconv.Task(t)
@@ -256,29 +257,29 @@ func (x *change) refuse(err error) error {
 
 // patchTask returns a task that applies a change to a namespace. It commits the large values of the
 // change as chunks, and replaces them by manifests. It has the errors of change.plan.
-func (n *Service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, error) {
+func (n *Service) patchTask(ns string, d *record.Delta) (*record.Submit, error) {
 	for _, it := range d.Put {
-		if size := len(it.Value); size > scheduler.MaxValueBytes {
-			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)
+		if size := len(it.Value); size > record.MaxValueBytes {
+			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, record.MaxValueBytes)
 		}
 	}
 	if err := n.values.MoveToChunks(n.life.Ctx, ns, d); err != nil {
 		return nil, err
 	}
 	if !d.HasChunks() {
-		return &scheduler.Submit{Kind: scheduler.Patch, Body: d.Encode()}, nil
+		return &record.Submit{Kind: record.Patch, Body: d.Encode()}, nil
 	}
 	failpoint.Here("patch.before-propose")
-	return &scheduler.Submit{Kind: scheduler.PatchChunks, Body: d.Encode()}, nil
+	return &record.Submit{Kind: record.PatchChunks, Body: d.Encode()}, nil
 }
 
 // planRemoval plans the removal of a variable or declaration, unless something else uses it.
-func (x *change) planRemoval() (*scheduler.Submit, error) {
+func (x *change) planRemoval() (*record.Submit, error) {
 	n := x.n
 	var list values.ItemList
 	var version uint64
 	n.store.FSM.View(func(s *scheduler.State) {
-		s.StoredItems(x.q.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
+		s.StoredItems(x.q.Namespace, 0, func(it record.Item, _ uint64) { list = append(list, it) })
 		version = versionOf(s, x.q.Namespace)
 	})
 	items := namespace.Items{}

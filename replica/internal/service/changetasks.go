@@ -4,7 +4,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // changeTasks changes many tasks, and answers when every change is accepted or refused. If the
@@ -17,12 +17,12 @@ func (n *Service) changeTasks(c *route.Call, q *api.ChangeTasks) {
 		return
 	}
 	for i, cmd := range cmds {
-		if retry, ok := cmd.(*scheduler.Retry); ok {
+		if retry, ok := cmd.(*record.Retry); ok {
 			retry.Selected = true // clients use this call only for selections
 		}
 		cmds[i] = c.Request(cmd)
 	}
-	n.store.ProposeAll(n.life.Ctx, cmds, func(results []scheduler.Result, err error) {
+	n.store.ProposeAll(n.life.Ctx, cmds, func(results []record.Result, err error) {
 		if err != nil {
 			n.router.Retry(c, err)
 			return

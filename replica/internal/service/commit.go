@@ -9,6 +9,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // commitSets answers the call that ends a client's transaction.
@@ -27,7 +28,7 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 	repeated := false
 	n.store.FSM.View(func(s *scheduler.State) {
 		t := s.Task(q.GetId())
-		repeated = t != nil && t.Kind == scheduler.Commit && t.By == c.By && !t.Reserves()
+		repeated = t != nil && t.Kind == record.Commit && t.By == c.By && !t.Reserves()
 	})
 	switch {
 	case repeated:
@@ -37,7 +38,7 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 	case err != nil:
 		n.router.Retry(c, err)
 	default:
-		n.submitAndWait(c, task, func(t *scheduler.TaskRecord) {
+		n.submitAndWait(c, task, func(t *record.Task) {
 			if t.Reserves() {
 				c.Fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
 				return
@@ -50,7 +51,7 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 }
 
 // planCommit returns the task for a commit, and a notice if it ignores fields.
-func (n *Service) planCommit(by string, q *api.Commit) (task *scheduler.Submit, notice string, err error) {
+func (n *Service) planCommit(by string, q *api.Commit) (task *record.Submit, notice string, err error) {
 	planned, err := n.values.PlanAccess(q.GetAccess(), func(text string) { notice = text }, by)
 	if err != nil {
 		return nil, "", err

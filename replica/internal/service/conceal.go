@@ -9,7 +9,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A token with patterns sees nothing outside them. Lists of tasks, jobs, schedules and namespaces are
@@ -22,12 +22,12 @@ func concealed(c *route.Call, r *api.Reply) bool {
 	switch x := r.Result.(type) {
 	case *api.Reply_Task: // acknowledgements have no time, and contain nothing that the caller has not sent
 		v := x.Task
-		return v.Submitted != 0 && !t.Sees(scheduler.Scope{By: v.By, Namespace: v.Namespace, Queue: v.Queue, Needs: v.Needs, Imports: v.Imports})
+		return v.Submitted != 0 && !t.Sees(record.Scope{By: v.By, Namespace: v.Namespace, Queue: v.Queue, Needs: v.Needs, Imports: v.Imports})
 	case *api.Reply_Job:
 		return !t.SeesJob(x.Job.By)
 	case *api.Reply_Schedule:
 		v := x.Schedule.Task
-		return v != nil && !t.Sees(scheduler.Scope{By: x.Schedule.By, Namespace: v.Namespace, Queue: cmp.Or(v.Queue, scheduler.DefaultQueue),
+		return v != nil && !t.Sees(record.Scope{By: x.Schedule.By, Namespace: v.Namespace, Queue: cmp.Or(v.Queue, record.DefaultQueue),
 			Needs: v.Needs, Imports: apiconv.ImportsOf(v)})
 	}
 	return false
@@ -60,7 +60,7 @@ func (n *Service) answerLimited(c *route.Call, r *api.Reply) {
 func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 	t := c.Limited
 	if len(t.Allow) == 0 { // it cannot store files, so it need not learn how much others have stored
-		v.FileRoom = scheduler.MaxFileBytes
+		v.FileRoom = record.MaxFileBytes
 	}
 	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
 		w.SetAside = slices.DeleteFunc(w.SetAside, func(a *api.SetAside) bool { return !t.SeesJob(a.By) })
@@ -73,13 +73,13 @@ func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 		return !seen && w.Node == ""
 	})
 	if r := v.Retention; r != nil {
-		r.Queues = slices.DeleteFunc(r.Queues, func(q *api.QueueRetention) bool { return q.Queue != "" && t.CoversQueue(q.Queue).Code != scheduler.OK })
+		r.Queues = slices.DeleteFunc(r.Queues, func(q *api.QueueRetention) bool { return q.Queue != "" && t.CoversQueue(q.Queue).Code != record.OK })
 	}
 	if c.Stale && c.GetStatus() != nil && !c.GetStatus().Own { // each client asks for the members every second
 		v.Queues, v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = nil, 0, 0, 0, 0, 0
 		return nil
 	}
-	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool { return t.CoversQueue(q.Name).Code != scheduler.OK })
+	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool { return t.CoversQueue(q.Name).Code != record.OK })
 	return n.index.Recount(n.life.Ctx, v, t, n.indexTime(), security.NamesQueue(c.Call))
 }
 

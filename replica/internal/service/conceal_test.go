@@ -7,16 +7,16 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/problem"
 	"farm/replica/internal/route"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A token with patterns learns of lost tasks only in its own queues, and in those that share a limit.
 func TestLostTasksOfForeignQueues(t *testing.T) {
-	short := &scheduler.RealRetention{Queues: []scheduler.QueueRetention{{Queue: ""}, {Queue: "mail"}, {Queue: "pay-eu"}}}
+	short := &record.RealRetention{Queues: []record.QueueRetention{{Queue: ""}, {Queue: "mail"}, {Queue: "pay-eu"}}}
 	status := &api.Status{Retention: retention(short)}
 	call := &route.Call{
 		Call:    &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}},
-		Limited: &scheduler.Token{Grant: scheduler.Grant{Role: scheduler.RoleRead, Queues: []string{"pay-*"}}},
+		Limited: &record.Token{Grant: record.Grant{Role: record.RoleRead, Queues: []string{"pay-*"}}},
 	}
 	if err := new(Service).limitStatus(call, status); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // submitNamespaceTask submits a task that changes a whole namespace, and answers the call with
@@ -15,9 +16,9 @@ import (
 func (n *Service) submitNamespaceTask(c *route.Call, q interface {
 	GetId() string
 	GetNamespace() string
-}, kind scheduler.Kind, body []byte, timers ...scheduler.RestoredTimer) {
-	cmd := &scheduler.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body, Timers: timers}
-	n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
+}, kind record.Kind, body []byte, timers ...record.RestoredTimer) {
+	cmd := &record.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body, Timers: timers}
+	n.submitAndWait(c, cmd, func(t *record.Task) { n.answerTask(c, apiconv.Task(t)) })
 }
 
 // importItems creates a namespace with the given items. The change fits only a namespace that
@@ -32,7 +33,7 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 		}
 	})
 	if loop != "" {
-		c.Refuse(scheduler.RefuseReplacement(loop, q.GetNamespace()))
+		c.Refuse(record.RefuseReplacement(loop, q.GetNamespace()))
 		return
 	}
 	timers, err := apiconv.RestoredTimers(q.GetTimers(), level)
@@ -40,32 +41,32 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	change := scheduler.Delta{At: 1}
+	change := record.Delta{At: 1}
 	for _, it := range q.GetItems() {
 		m, err := transfer.DecodeManifest(it.GetParts())
 		if err != nil {
 			c.Fail(api.Code_INVALID, "item %s: %v", it.GetKey(), err)
 			return
 		}
-		x := scheduler.Item{Key: it.GetKey(), Manifest: m}
+		x := record.Item{Key: it.GetKey(), Manifest: m}
 		if m == nil {
 			x.Value = it.GetValue()
 		}
-		if x.Key != scheduler.ReceiptsItem {
+		if x.Key != record.ReceiptsItem {
 			change.Put = append(change.Put, x)
 		}
 	}
 	receipts, err := transfer.DecodeManifest(q.GetReceipts())
 	switch {
-	case err != nil, receipts != nil && receipts.Size > scheduler.MaxReceiptsBytes:
-		c.Fail(api.Code_INVALID, "the receipts of the import are damaged, or have more than %d bytes", scheduler.MaxReceiptsBytes)
+	case err != nil, receipts != nil && receipts.Size > record.MaxReceiptsBytes:
+		c.Fail(api.Code_INVALID, "the receipts of the import are damaged, or have more than %d bytes", record.MaxReceiptsBytes)
 		return
 	case receipts != nil && keepsReceipts:
-		change.Put = append(change.Put, scheduler.Item{Key: scheduler.ReceiptsItem, Manifest: receipts})
+		change.Put = append(change.Put, record.Item{Key: record.ReceiptsItem, Manifest: receipts})
 	}
 	change.Sort()
-	if total := change.Total(); total > scheduler.MaxImportBytes {
-		c.Fail(api.Code_LIMIT, "the items have %d bytes, the limit of an import is %d", total, scheduler.MaxImportBytes)
+	if total := change.Total(); total > record.MaxImportBytes {
+		c.Fail(api.Code_LIMIT, "the items have %d bytes, the limit of an import is %d", total, record.MaxImportBytes)
 		return
 	}
 	n.life.Go(func() {
@@ -83,7 +84,7 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 
 // checkImport reports whether the items are valid and can form a namespace. If not, it answers
 // the call.
-func (n *Service) checkImport(c *route.Call, q *api.ImportNamespace, change *scheduler.Delta) bool {
+func (n *Service) checkImport(c *route.Call, q *api.ImportNamespace, change *record.Delta) bool {
 	items := namespace.Items{}
 	for _, it := range change.Put {
 		b, err := n.values.LoadHead(it)
@@ -102,8 +103,8 @@ func (n *Service) checkImport(c *route.Call, q *api.ImportNamespace, change *sch
 		return false
 	}
 	count := len(items)
-	if receipts, has := items[scheduler.ReceiptsItem]; has {
-		if r := scheduler.CheckReceipts(receipts); r.Code != scheduler.OK {
+	if receipts, has := items[record.ReceiptsItem]; has {
+		if r := record.CheckReceipts(receipts); r.Code != record.OK {
 			n.refuse(c, r)
 			return false
 		}

@@ -9,6 +9,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // jobsPerRead is the number of finished jobs that listJobs reads before it unlocks the state.
@@ -34,8 +35,8 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 		return
 	}
 	l := apiconv.NewJobs(q.State, limit+1)
-	add := func(jobs []*scheduler.Job) {
-		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool {
+	add := func(jobs []*record.Job) {
+		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *record.Job) bool {
 			listed := j.Created > last.Created || j.Created == last.Created && j.ID <= last.Id
 			return listed || c.Limited != nil && !c.Limited.SeesJob(j.By)
 		}))
@@ -94,7 +95,7 @@ func (n *Service) answerDescribed(c *route.Call, jobs []*api.Job, r *api.Reply) 
 // removeJob removes a job, and answers when nothing of it is left. Each log entry removes a part.
 func (n *Service) removeJob(c *route.Call, id string) {
 	o := apiconv.RemoveJob(id)
-	var cmd scheduler.Command
+	var cmd record.Command
 	var err error
 	n.store.FSM.View(func(s *scheduler.State) { cmd, err = o.Command(s, 0) })
 	if err != nil {
@@ -106,7 +107,7 @@ func (n *Service) removeJob(c *route.Call, id string) {
 		return
 	}
 	cmd = c.Request(cmd)
-	for more := true; more; cmd = new(scheduler.Tick) {
+	for more := true; more; cmd = new(record.Tick) {
 		if err := n.store.Commit(n.life.Ctx, cmd); err != nil {
 			n.router.Retry(c, err)
 			return
@@ -139,7 +140,7 @@ func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 func (n *Service) retryOneJob(c *route.Call, q *api.RetryJob) bool {
 	retry := &apiconv.Retry{Request: q}
 	for over, permitted := false, false; !over; {
-		var steps []*scheduler.Replace
+		var steps []*record.Replace
 		var refusal *api.Error
 		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = retry.NextSteps(s) })
 		if refusal != nil {
@@ -169,24 +170,24 @@ const retriesPerRead = 64
 // mayRetry refuses a call whose token cannot run all failed tasks of a job, and returns false then. The scheduler checks
 // each step too, but its refusal would leave the job in the middle of its retry.
 func (n *Service) mayRetry(c *route.Call, job string) bool {
-	verdict := scheduler.Result{Code: scheduler.OK}
+	verdict := record.Result{Code: record.OK}
 	for from, more := uint64(0), c.By != ""; more; {
 		n.store.FSM.View(func(s *scheduler.State) {
 			page := s.Unfinished(job, from, retriesPerRead)
 			more = len(page) == retriesPerRead
 			for _, u := range page {
 				from = u.Order + 1
-				if verdict.Code != scheduler.OK || s.TaskToRetry(u) == nil {
+				if verdict.Code != record.OK || s.TaskToRetry(u) == nil {
 					continue
 				}
-				step := &scheduler.Replace{Job: job, Task: u.Task}
+				step := &record.Replace{Job: job, Task: u.Task}
 				verdict = s.Permits(c.By, step)
-				if verdict.Code == scheduler.OK {
+				if verdict.Code == record.OK {
 					verdict = s.LendingAllowed(c.By, step)
 				}
 			}
 		})
-		if verdict.Code != scheduler.OK {
+		if verdict.Code != record.OK {
 			c.Refuse(verdict)
 			return false
 		}

@@ -7,7 +7,7 @@ import (
 	"farm/internal/work/taskopts"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // answerNewTask answers the submission that has created a task.
@@ -16,14 +16,14 @@ import (
 // call is a read, and costs a round of heartbeats. With Submit.Linger the first answer waits a
 // moment instead, so that a quick task needs no second call.
 func (n *Service) answerNewTask(c *route.Call, s *api.Submit, order uint64) {
-	queued := &api.Task{Id: s.Id, Namespace: s.Namespace, Job: s.Job, State: scheduler.Queued.String(), Order: order}
+	queued := &api.Task{Id: s.Id, Namespace: s.Namespace, Job: s.Job, State: record.Queued.String(), Order: order}
 	if s.Linger <= 0 {
 		n.answerTask(c, queued)
 		return
 	}
 	c.ReleaseCredit()
 	forgetWork(c)
-	answerEnded := func(t *scheduler.TaskRecord) {
+	answerEnded := func(t *record.Task) {
 		if t.Order != order { // another task with this ID has ended
 			n.answerTask(c, queued)
 			return

@@ -8,6 +8,7 @@ import (
 	"farm/internal/work/group"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
@@ -74,11 +75,11 @@ const namespacesPerHeldView = 500
 // listing collects the namespaces for one answer.
 type listing struct {
 	wanted  *group.Filter
-	limited *scheduler.Token // nil if the caller sees all namespaces
+	limited *record.Token // nil if the caller sees all namespaces
 	limit   int
 
 	namesOnly bool
-	moment    *scheduler.Moment      // nil for a list of the present
+	moment    *record.ScanMoment     // nil for a list of the present
 	existed   func(name string) bool // at that moment
 
 	next string // first name that is not examined yet
@@ -86,7 +87,7 @@ type listing struct {
 	done bool
 }
 
-func newListing(q *api.ListNamespaces, limit int, limited *scheduler.Token) (*listing, error) {
+func newListing(q *api.ListNamespaces, limit int, limited *record.Token) (*listing, error) {
 	wanted, err := group.NewFilter(q.Pattern)
 	if err != nil {
 		return nil, err
@@ -142,11 +143,11 @@ func (l *listing) readRemoved(from uint64) {
 }
 
 func (l *listing) accepts(name string) bool {
-	return l.wanted.Accepts(name) && (l.limited == nil || l.limited.CoversNamespace(name).Code == scheduler.OK)
+	return l.wanted.Accepts(name) && (l.limited == nil || l.limited.CoversNamespace(name).Code == record.OK)
 }
 
 // add adds a namespace to the list if it belongs there. It reports whether later ones can belong there.
-func (l *listing) add(s *scheduler.State, n *scheduler.NamespaceRecord) bool {
+func (l *listing) add(s *scheduler.State, n *record.Namespace) bool {
 	switch {
 	case !strings.HasPrefix(n.Name, l.wanted.Prefix()):
 		return false

@@ -9,9 +9,10 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
-// writtenRecords are scheduler.Records for a state that never scans a record.
+// writtenRecords are record.Records for a state that never scans a record.
 type writtenRecords map[string][]byte
 
 func (r writtenRecords) Get(key string) []byte                        { return r[key] }
@@ -26,11 +27,11 @@ func TestListReadsPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	var all []string
-	change := scheduler.Delta{Put: []scheduler.Item{{Key: "k"}}}
+	change := record.Delta{Put: []record.Item{{Key: "k"}}}
 	for i := range 2*namespacesPerView + 50 {
 		name := fmt.Sprintf("n%05d", i)
 		all = append(all, name)
-		s.Step(&scheduler.Submit{ID: name, Namespace: name, Kind: scheduler.Patch, Body: change.Encode()})
+		s.Step(&record.Submit{ID: name, Namespace: name, Kind: record.Patch, Body: change.Encode()})
 	}
 	for _, c := range []struct {
 		pattern, from, token string
@@ -57,9 +58,9 @@ func TestListReadsPages(t *testing.T) {
 				want = append(want, name)
 			}
 		}
-		var token *scheduler.Token
+		var token *record.Token
 		if c.token != "" {
-			token = &scheduler.Token{Grant: scheduler.Grant{Namespaces: []string{c.token}}}
+			token = &record.Token{Grant: record.Grant{Namespaces: []string{c.token}}}
 		}
 		l, err := newListing(&api.ListNamespaces{Pattern: c.pattern, From: c.from}, c.limit, token)
 		if err != nil {

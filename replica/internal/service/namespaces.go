@@ -9,6 +9,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
@@ -41,7 +42,7 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 		if q.Items && q.Receipts && q.At == 0 {
 			v.Receipts, v.NextReceiptsPage, _ = now.Ledgers().ExportPage(q.Name, nil, firstReceiptsPage, now.Token(c.By))
 		}
-		s.StoredItems(q.Name, 0, func(it scheduler.Item, version uint64) { list, versions = append(list, it), append(versions, version) })
+		s.StoredItems(q.Name, 0, func(it record.Item, version uint64) { list, versions = append(list, it), append(versions, version) })
 	})
 	switch {
 	case isGone:
@@ -132,7 +133,7 @@ func (n *Service) getHistory(c *route.Call, q *api.GetHistory) {
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: history}})
 }
 
-func namespaceView(s *scheduler.State, n *scheduler.NamespaceRecord) *api.Namespace {
+func namespaceView(s *scheduler.State, n *record.Namespace) *api.Namespace {
 	holder := ""
 	if w := s.Worker(n.Worker); w != nil && w.Incarnation == n.Incarnation { // the record can name a lost worker
 		holder = w.ID
@@ -153,11 +154,11 @@ func historyView(s *scheduler.State, name string) *api.History {
 // restoreBody returns the body of the task for a request.
 func restoreBody(q *api.RestoreNamespace) []byte {
 	if q.GetStep() != "" {
-		return scheduler.UndoBody(q.Step)
+		return record.UndoBody(q.Step)
 	}
-	body := scheduler.RestoreBody(q.GetVersion())
+	body := record.RestoreBody(q.GetVersion())
 	if q.GetExpected() != 0 {
-		body = append(body, scheduler.RestoreBody(q.Expected)...)
+		body = append(body, record.RestoreBody(q.Expected)...)
 	}
 	return body
 }
@@ -166,7 +167,7 @@ func restoreBody(q *api.RestoreNamespace) []byte {
 // variable but. It never returns nil.
 func variablesWithFunctions(s *scheduler.State, ns, but string) values.ItemList {
 	list := values.ItemList{}
-	s.StoredItems(ns, 0, func(it scheduler.Item, _ uint64) {
+	s.StoredItems(ns, 0, func(it record.Item, _ uint64) {
 		if namespace.IsVariable(it.Key) && it.Key != "v/"+but && (it.Manifest != nil || namespace.HoldsFunctions(it.Value)) {
 			list = append(list, it)
 		}
@@ -176,7 +177,7 @@ func variablesWithFunctions(s *scheduler.State, ns, but string) values.ItemList 
 
 // declarations returns the items of a namespace that are not variables.
 func declarations(s *scheduler.State, ns string) (list values.ItemList) {
-	s.StoredItems(ns, 0, func(it scheduler.Item, _ uint64) {
+	s.StoredItems(ns, 0, func(it record.Item, _ uint64) {
 		if !namespace.IsVariable(it.Key) {
 			list = append(list, it)
 		}

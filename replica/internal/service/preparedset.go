@@ -11,7 +11,7 @@ import (
 	"farm/internal/namespace/form"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/values"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A client makes the item of a large value itself, see package form. Its first call has no item, and gets the form. Its second
@@ -24,7 +24,7 @@ type otherFormError struct{ form form.Form }
 func (otherFormError) Error() string { return namespace.ErrOtherForm.Error() }
 
 // planPrepared plans a set whose client makes the item.
-func (x *change) planPrepared() (*scheduler.Submit, error) {
+func (x *change) planPrepared() (*record.Submit, error) {
 	p := x.q.Prepared
 	now, release, err := x.loadContent(0)
 	if err != nil {
@@ -39,13 +39,13 @@ func (x *change) planPrepared() (*scheduler.Submit, error) {
 	switch {
 	case err != nil:
 		return nil, errs.Final(api.Code_INVALID, "%v", err)
-	case m.Size > scheduler.MaxValueBytes:
-		return nil, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, scheduler.MaxValueBytes)
+	case m.Size > record.MaxValueBytes:
+		return nil, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, record.MaxValueBytes)
 	}
 	given.Prepared = &namespace.Prepared{Form: p.Form}
 	given.Prepared.Beginning, err = x.n.values.CheckPrepared(m)
 	if err == nil && m.Size < chunk.LargeBytes { // JSON can shrink, and a small variable has no chunks
-		given.Prepared.Beginning, err = x.n.values.LoadItem(scheduler.Item{Manifest: m})
+		given.Prepared.Beginning, err = x.n.values.LoadItem(record.Item{Manifest: m})
 		m = nil
 	}
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/leases"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // problemsEvery is the time between two searches of the leader for problems, for its log and metrics.
@@ -19,7 +20,7 @@ const problemsEvery = 5 * time.Second
 
 // addProblems adds the problems that the token of a call sees to a status. The status must have only
 // workers that the token sees.
-func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token) error {
+func (n *Service) addProblems(v *api.Status, by string, limited *record.Token) error {
 	overview, err := n.index.OverviewOfProblems(n.life.Ctx, limited, n.indexTime())
 	if err != nil {
 		return err
@@ -68,12 +69,12 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 }
 
 // callers returns the tokens with the role call that expire. A token with patterns sees none.
-func callers(s *scheduler.State, limited *scheduler.Token) (list []problem.Caller) {
+func callers(s *scheduler.State, limited *record.Token) (list []problem.Caller) {
 	if limited != nil {
 		return nil
 	}
 	for _, t := range s.Tokens() {
-		if t.Role == scheduler.RoleCall && t.Expires != 0 {
+		if t.Role == record.RoleCall && t.Expires != 0 {
 			lifetime := time.Duration(t.Expires - t.Created)
 			list = append(list, problem.Caller{Token: t.ID, Expires: t.Expires + s.Shift, Lifetime: lifetime})
 		}
@@ -82,11 +83,11 @@ func callers(s *scheduler.State, limited *scheduler.Token) (list []problem.Calle
 }
 
 // slotOccupants returns Facts.SlotOccupants at a log time. A token with patterns sees only the deployments of calls that it sees.
-func slotOccupants(s *scheduler.State, limited *scheduler.Token, now int64) map[string][]problem.SlotOccupant {
+func slotOccupants(s *scheduler.State, limited *record.Token, now int64) map[string][]problem.SlotOccupant {
 	byWorker := map[string][]problem.SlotOccupant{}
 	for _, w := range s.Workers() {
 		for _, t := range w.SlotHolders(now) {
-			if limited == nil || limited.CoversTask(t).Code == scheduler.OK {
+			if limited == nil || limited.CoversTask(t).Code == record.OK {
 				d := t.Deployment()
 				byWorker[w.ID] = append(byWorker[w.ID], problem.SlotOccupant{Deployment: d.Pattern, Slots: d.Slots})
 			}
@@ -96,7 +97,7 @@ func slotOccupants(s *scheduler.State, limited *scheduler.Token, now int64) map[
 }
 
 // shortages returns Facts.Shortages. It has only deployments of which the worker has a call that the token sees.
-func shortages(s *scheduler.State, limited *scheduler.Token, attached map[string]leases.Connection) map[string][]*api.SlotShortage {
+func shortages(s *scheduler.State, limited *record.Token, attached map[string]leases.Connection) map[string][]*api.SlotShortage {
 	byWorker := map[string][]*api.SlotShortage{}
 	for id, c := range attached {
 		if len(c.Shortages()) == 0 || s.Worker(id) == nil {
@@ -104,7 +105,7 @@ func shortages(s *scheduler.State, limited *scheduler.Token, attached map[string
 		}
 		visible := map[string]bool{}
 		for _, t := range s.Assigned(id) {
-			if d := t.Deployment(); d != nil && (limited == nil || limited.CoversTask(t).Code == scheduler.OK) {
+			if d := t.Deployment(); d != nil && (limited == nil || limited.CoversTask(t).Code == record.OK) {
 				visible[d.Pattern] = true
 			}
 		}
@@ -118,7 +119,7 @@ func shortages(s *scheduler.State, limited *scheduler.Token, attached map[string
 }
 
 // expiredFailures adds up the expired failures of each queue. A token with patterns sees only its own.
-func expiredFailures(list []scheduler.ExpiredFailures, limited *scheduler.Token) map[string]problem.ExpiredFailures {
+func expiredFailures(list []record.ExpiredFailures, limited *record.Token) map[string]problem.ExpiredFailures {
 	byQueue := map[string]problem.ExpiredFailures{}
 	for _, x := range list {
 		if limited == nil || limited.SeesJob(x.By) {
@@ -129,7 +130,7 @@ func expiredFailures(list []scheduler.ExpiredFailures, limited *scheduler.Token)
 }
 
 // NearLimits returns the limits at which the farm will soon refuse requests.
-func NearLimits(all []scheduler.LimitUsage) (near []*api.LimitUsage) {
+func NearLimits(all []record.LimitUsage) (near []*api.LimitUsage) {
 	for _, l := range all {
 		if !l.Expires && problem.Near(l.Used, l.Max) {
 			near = append(near, &api.LimitUsage{Name: l.Name, Object: l.Object, Used: l.Used, Max: l.Max})
@@ -158,7 +159,7 @@ type jobProgress struct {
 }
 
 // IdleJobs returns the jobs that only wait for more input, or for the rest of their retry. now is the log time.
-func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *scheduler.Token, now int64) (idle []problem.IdleJob) {
+func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *record.Token, now int64) (idle []problem.IdleJob) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.idleSince

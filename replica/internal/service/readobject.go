@@ -5,7 +5,7 @@ import (
 	"farm/replica/internal/reads"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // readObject lets a worker run a deployed method on the present state.
@@ -15,7 +15,7 @@ func (n *Service) readObject(c *route.Call, q *api.ReadObject) {
 		return
 	}
 	if security.OnlyCalls(c.Limited) {
-		if r := c.Limited.CoversMethod(q.GetMethod()); r.Code != scheduler.OK {
+		if r := c.Limited.CoversMethod(q.GetMethod()); r.Code != record.OK {
 			c.Refuse(r)
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Read carries out a read on this node's state. The caller has made sure that the state
@@ -86,7 +87,7 @@ func (n *Service) askIndex(c *route.Call) {
 
 func (n *Service) wait(c *route.Call, q *api.Wait) {
 	c.ReleaseCredit()
-	done := func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) }
+	done := func(t *record.Task) { n.answerTask(c, apiconv.Task(t)) }
 	w := n.waiters.add(q.Id, c.Stream, func(e ending) { done(e.task) })
 	known := false
 	n.store.FSM.View(func(s *scheduler.State) { known = s.Task(q.Id) != nil })

@@ -13,6 +13,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxReadBytes is the size after which the answer to ReadVariables has no further values.
@@ -23,8 +24,8 @@ const largeValueCost = 16 << 10
 
 // readVariables answers with variables of one log index.
 func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
-	if len(q.GetKeys()) > api.MaxReadVariables || len(q.GetUnchanged()) > scheduler.MaxNamespaces {
-		c.Fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, scheduler.MaxNamespaces)
+	if len(q.GetKeys()) > api.MaxReadVariables || len(q.GetUnchanged()) > record.MaxNamespaces {
+		c.Fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, record.MaxNamespaces)
 		return
 	}
 	if q.GetScan() != 0 {
@@ -86,7 +87,7 @@ func shown(s *scheduler.State, name string) *scheduler.State {
 }
 
 // servedTask returns a live task that the caller may serve. It returns nil for other tasks.
-func servedTask(s *scheduler.State, task, caller string) *scheduler.TaskRecord {
+func servedTask(s *scheduler.State, task, caller string) *record.Task {
 	if !s.IsLive(task) {
 		return nil
 	}
@@ -94,7 +95,7 @@ func servedTask(s *scheduler.State, task, caller string) *scheduler.TaskRecord {
 	if worker == nil { // nothing limits the caller
 		return t
 	}
-	if worker.May(scheduler.MayWork).Code != scheduler.OK || worker.CoversTask(t).Code != scheduler.OK {
+	if worker.May(record.MayWork).Code != record.OK || worker.CoversTask(t).Code != record.OK {
 		return nil
 	}
 	return t
@@ -102,7 +103,7 @@ func servedTask(s *scheduler.State, task, caller string) *scheduler.TaskRecord {
 
 // withholdValues replaces the values that a task must not use with errors. The farm would refuse the result of the
 // task, and its handler must learn that before it calls other systems.
-func withholdValues(out *api.VariableList, s *scheduler.State, t *scheduler.TaskRecord, caller string) {
+func withholdValues(out *api.VariableList, s *scheduler.State, t *record.Task, caller string) {
 	for i := range out.Values {
 		name := out.Stamps[i].Namespace
 		if name == "" { // the caller cannot read it either
@@ -110,7 +111,7 @@ func withholdValues(out *api.VariableList, s *scheduler.State, t *scheduler.Task
 		}
 		if e := values.CheckNamespace(s, name, t.By); e != nil {
 			out.Values[i] = &api.VariableOrError{Error: e}
-		} else if r := s.PermitsSubtask(t, caller, name); r.Code != scheduler.OK {
+		} else if r := s.PermitsSubtask(t, caller, name); r.Code != record.OK {
 			out.Values[i] = &api.VariableOrError{Error: errs.API(api.Code_DENIED, "%s", r.Detail)}
 		}
 	}

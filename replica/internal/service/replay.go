@@ -7,11 +7,12 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // refuseConflict answers a call with a conflict. If the call belongs to a script that starts again, the
 // answer tells how that script can begin anew.
-func (n *Service) refuseConflict(c *route.Call, r scheduler.Result) {
+func (n *Service) refuseConflict(c *route.Call, r record.Result) {
 	e := apiconv.Refusal(r)
 	n.store.FSM.View(func(s *scheduler.State) {
 		a := r.Anew
@@ -28,7 +29,7 @@ func (n *Service) refuseConflict(c *route.Call, r scheduler.Result) {
 
 // refuseOtherWork answers a call whose ID belongs to other work.
 func (n *Service) refuseOtherWork(c *route.Call, text string) {
-	n.refuseConflict(c, scheduler.Result{Code: scheduler.Conflict, Detail: text})
+	n.refuseConflict(c, record.Result{Code: record.Conflict, Detail: text})
 }
 
 // namedWork returns the ID under which a call can have receipts, or "", and their namespaces.

@@ -9,16 +9,17 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxGrantWait is the time after which a client gets an answer although its reservation still waits, so
 // that it renews it in time.
-const maxGrantWait = time.Duration(scheduler.ReservationLease / 5)
+const maxGrantWait = time.Duration(record.ReservationLease / 5)
 
 // reserve creates or renews a reservation, and answers when it is granted.
 func (n *Service) reserve(c *route.Call, q *api.Commit) {
-	if len(q.Reserve) > scheduler.MaxImports {
-		c.Fail(api.Code_LIMIT, "the transaction uses %d namespaces; the limit is %d", len(q.Reserve), scheduler.MaxImports)
+	if len(q.Reserve) > record.MaxImports {
+		c.Fail(api.Code_LIMIT, "the transaction uses %d namespaces; the limit is %d", len(q.Reserve), record.MaxImports)
 		return
 	}
 	for _, name := range q.Reserve {
@@ -27,17 +28,17 @@ func (n *Service) reserve(c *route.Call, q *api.Commit) {
 			return
 		}
 	}
-	task := scheduler.Reserve(q.Id, q.Reserve)
+	task := record.Reserve(q.Id, q.Reserve)
 	if q.Rendezvous {
-		task = scheduler.Rendezvous(q.Id, q.Reserve[0])
+		task = record.Rendezvous(q.Id, q.Reserve[0])
 	}
-	n.store.Propose(c.Request(task), func(r scheduler.Result, err error) {
+	n.store.Propose(c.Request(task), func(r record.Result, err error) {
 		switch {
 		case err != nil:
 			n.router.Retry(c, err)
-		case r.Code == scheduler.OK:
+		case r.Code == record.OK:
 			n.life.Go(func() { n.awaitGrant(c, q.Id) })
-		case r.Code == scheduler.Duplicate:
+		case r.Code == record.Duplicate:
 			c.Fail(api.Code_CONFLICT, "task %s is not a reservation that can be renewed: use another ID", q.Id)
 		default:
 			n.refusedSubmit(c, r)
@@ -50,7 +51,7 @@ func (n *Service) awaitGrant(c *route.Call, id string) {
 	c.ReleaseCredit()
 	ctx, cancel := context.WithTimeout(n.life.Ctx, maxGrantWait)
 	defer cancel()
-	task := &api.Task{Id: id, State: scheduler.Queued.String()}
+	task := &api.Task{Id: id, State: record.Queued.String()}
 	for waits := true; waits; {
 		var applied uint64
 		waits = false
@@ -58,7 +59,7 @@ func (n *Service) awaitGrant(c *route.Call, id string) {
 			switch t := s.Task(id); {
 			case t == nil:
 			case t.Granted():
-				task.State = scheduler.Running.String()
+				task.State = record.Running.String()
 			case t.State.Final():
 				task = apiconv.Task(t)
 			default:

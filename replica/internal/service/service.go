@@ -15,7 +15,7 @@ import (
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
 	"farm/replica/taskindex"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Limits of answers.
@@ -29,7 +29,7 @@ const (
 // Members has what the service needs of the other nodes. *membership.Members implements it.
 type Members interface {
 	Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo
-	LeaveOpenStage(context.Context, *scheduler.Secure) error
+	LeaveOpenStage(context.Context, *record.Secure) error
 	AwaitSpread(ctx context.Context, all bool) (late string)
 }
 
@@ -94,10 +94,10 @@ func (n *Service) Applied(a store.Applied) {
 	}
 	for i := range a.Effects {
 		switch e := &a.Effects[i]; e.Kind {
-		case scheduler.TaskEnded:
+		case record.TaskEnded:
 			n.waiters.ended(e.Task.ID, ending{task: e.Task})
 			n.hub.Ended(e.Task)
-		case scheduler.JobEnded:
+		case record.JobEnded:
 			n.waiters.ended(jobKey(e.Job.ID), ending{job: e.Job})
 		}
 	}

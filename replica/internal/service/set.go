@@ -15,6 +15,7 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // MaxSetBytes is the largest JSON text that a client can assign to a variable. An encoded value can be as large as a variable.
@@ -26,7 +27,7 @@ const MaxSetBytes = 64 << 20
 const maxPlannedBytes, plannedParts = 64 << 20, 64
 
 // planSet plans to set a variable.
-func (x *change) planSet() (*scheduler.Submit, error) {
+func (x *change) planSet() (*record.Submit, error) {
 	if x.q.Prepared != nil {
 		return x.planPrepared()
 	}
@@ -95,7 +96,7 @@ func (x *change) loadContent(further int64) (now content, release func(), err er
 // comparesJSON reports whether a set needs all of the old value. JSON can only repeat the values of marked types, and must
 // not clear the data that it lacks.
 func (x *change) comparesJSON(list values.ItemList) bool {
-	needsWhole := func(it scheduler.Item) bool {
+	needsWhole := func(it record.Item) bool {
 		if it.Manifest == nil || !namespace.IsVariable(it.Key) {
 			_, isMark := values.GoFormMark(it.Key)
 			return isMark
@@ -107,7 +108,7 @@ func (x *change) comparesJSON(list values.ItemList) bool {
 }
 
 // loadReplaced loads an item for a set. Of a lost variable it returns only the beginning, so that a set can replace it.
-func (x *change) loadReplaced(it scheduler.Item, whole bool) ([]byte, error) {
+func (x *change) loadReplaced(it record.Item, whole bool) ([]byte, error) {
 	if whole {
 		if b, err := x.n.values.LoadItem(it); !transfer.IsLost(err) {
 			return b, err
@@ -117,9 +118,9 @@ func (x *change) loadReplaced(it scheduler.Item, whole bool) ([]byte, error) {
 }
 
 // givenText returns the value in a request as an item. The client can have sent it in chunks.
-func givenText(q *api.SetKey) (scheduler.Item, error) {
+func givenText(q *api.SetKey) (record.Item, error) {
 	if q.Parts == nil {
-		return scheduler.Item{Value: q.Json}, nil
+		return record.Item{Value: q.Json}, nil
 	}
 	limit := uint64(MaxSetBytes)
 	if q.Unit {
@@ -128,11 +129,11 @@ func givenText(q *api.SetKey) (scheduler.Item, error) {
 	m, err := transfer.DecodeManifest(q.Parts)
 	switch {
 	case err != nil:
-		return scheduler.Item{}, errs.Final(api.Code_INVALID, "%v", err)
+		return record.Item{}, errs.Final(api.Code_INVALID, "%v", err)
 	case m.Size > limit:
-		return scheduler.Item{}, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, limit)
+		return record.Item{}, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, limit)
 	}
-	return scheduler.Item{Manifest: m}, nil
+	return record.Item{Manifest: m}, nil
 }
 
 // content holds items of a namespace at one version: all declarations, and the variables to set.
@@ -147,7 +148,7 @@ type content struct {
 
 // planWith plans to set a variable to the given text. It changes the content in the same way, so
 // that the next change can be planned before this one is applied.
-func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) {
+func (x *change) planWith(now *content, text []byte) (*record.Submit, error) {
 	return x.planGiven(now, x.given(now, text), nil)
 }
 
@@ -162,7 +163,7 @@ func (x *change) given(now *content, text []byte) namespace.Given {
 }
 
 // planGiven is planWith for any value. prepared is nil, or the manifest of an item of which given has only the beginning.
-func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.Manifest) (*scheduler.Submit, error) {
+func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.Manifest) (*record.Submit, error) {
 	x.notice = ""
 	d, err := given.Set(now.items, x.q.Key)
 	switch {
@@ -183,12 +184,12 @@ func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.
 	delta := values.DeltaOf(d)
 	for i, it := range delta.Put {
 		if prepared != nil && namespace.IsVariable(it.Key) {
-			delta.Put[i] = scheduler.Item{Key: it.Key, Manifest: prepared}
+			delta.Put[i] = record.Item{Key: it.Key, Manifest: prepared}
 		}
 	}
 	if old != nil {
 		// The change also fits if the variable gets another value of the same type first.
-		delta.Require = append(declarationsOf(now.items, d.Put["v/"+x.q.Key]), scheduler.Item{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)})
+		delta.Require = append(declarationsOf(now.items, d.Put["v/"+x.q.Key]), record.Item{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)})
 	}
 	switch {
 	case x.q.Rendezvous != "" && !now.takesEngine && onlyAdds(d, now.items):
@@ -218,10 +219,10 @@ func onlyAdds(d namespace.Delta, items namespace.Items) bool {
 }
 
 // unusedNames returns the conditions under which no other item has one of the names in a delta.
-func unusedNames(d namespace.Delta) (absent []scheduler.Item) {
+func unusedNames(d namespace.Delta) (absent []record.Item) {
 	for _, key := range slices.Sorted(maps.Keys(d.Put)) {
 		for _, rival := range namespace.KeysOfName(key) {
-			absent = append(absent, scheduler.Item{Key: rival})
+			absent = append(absent, record.Item{Key: rival})
 		}
 	}
 	return absent
@@ -229,13 +230,13 @@ func unusedNames(d namespace.Delta) (absent []scheduler.Item) {
 
 // declarationsOf returns the declarations of the types in a variable. Another set can change them while the variable's head
 // stays the same, and a value of the previous types would then not load.
-func declarationsOf(items namespace.Items, variable []byte) (list []scheduler.Item) {
+func declarationsOf(items namespace.Items, variable []byte) (list []record.Item) {
 	if variable == nil || !hasDeclarations(items) { // saves decoding the types
 		return nil
 	}
 	for _, name := range values.DeclaredTypes(variable) {
 		if source := items["d/"+name]; source != nil {
-			list = append(list, scheduler.Item{Key: "d/" + name, Value: source[:min(len(source), chunk.MinBytes)]}) // the scheduler compares only one chunk
+			list = append(list, record.Item{Key: "d/" + name, Value: source[:min(len(source), chunk.MinBytes)]}) // the scheduler compares only one chunk
 		}
 	}
 	return list
@@ -269,7 +270,7 @@ func (x *change) hasVariable(name string) (exists bool) {
 func (x *change) variables() namespace.Items {
 	items := namespace.Items{}
 	x.n.store.FSM.View(func(s *scheduler.State) {
-		s.StoredItems(x.q.Namespace, 0, func(it scheduler.Item, _ uint64) {
+		s.StoredItems(x.q.Namespace, 0, func(it record.Item, _ uint64) {
 			switch {
 			case !namespace.IsVariable(it.Key):
 			case it.Manifest != nil:
@@ -284,7 +285,7 @@ func (x *change) variables() namespace.Items {
 
 // planByWorker returns a task with which a worker sets the variable, because a method of its type
 // decodes the JSON.
-func (x *change) planByWorker(given namespace.Given) (*scheduler.Submit, error) {
+func (x *change) planByWorker(given namespace.Given) (*record.Submit, error) {
 	text, err := given.JSON()
 	if err != nil {
 		return nil, x.refuse(err)
@@ -293,7 +294,7 @@ func (x *change) planByWorker(given namespace.Given) (*scheduler.Submit, error) 
 	if err != nil {
 		return nil, x.refuse(err)
 	}
-	return &scheduler.Submit{Kind: scheduler.Run, Body: body}, nil
+	return &record.Submit{Kind: record.Run, Body: body}, nil
 }
 
 // isBusy reports whether a namespace has unfinished tasks or rounds. A round can change it without a task.

@@ -18,6 +18,7 @@ import (
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // answerCaller tells a token with the role call the members of the farm, and its own rights.
@@ -99,11 +100,11 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 }
 
 // retention describes the real retention, which can be nil.
-func retention(r *scheduler.RealRetention) *api.Retention {
+func retention(r *record.RealRetention) *api.Retention {
 	if r == nil {
 		return nil
 	}
-	v := &api.Retention{Usual: scheduler.Retention, Tasks: r.Tasks, Jobs: r.Jobs}
+	v := &api.Retention{Usual: record.Retention, Tasks: r.Tasks, Jobs: r.Jobs}
 	for _, q := range r.Queues {
 		v.Queues = append(v.Queues, &api.QueueRetention{Queue: q.Queue, Failed: q.Failed})
 	}
@@ -111,7 +112,7 @@ func retention(r *scheduler.RealRetention) *api.Retention {
 }
 
 // setAside describes the works for which a worker is set aside.
-func setAside(s *scheduler.State, w *scheduler.Worker) (list []*api.SetAside) {
+func setAside(s *scheduler.State, w *record.Worker) (list []*api.SetAside) {
 	for _, a := range s.SetAsideFor(w) {
 		reason := warning.OneLine(strings.ToValidUTF8(a.Cause, "")) // the state cuts a cause at any byte
 		list = append(list, &api.SetAside{Work: a.Work, Reason: reason, Task: a.Task, Until: a.Until, By: a.By})

@@ -7,17 +7,17 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The largest possible number of workers and handlers fits into a status message.
 func TestStatusOfManyHandlers(t *testing.T) {
-	has := make([]string, scheduler.MaxHas)
+	has := make([]string, record.MaxHas)
 	for i := range has {
-		has[i] = scheduler.NeedHandler + strings.Repeat("h", 128)
+		has[i] = record.NeedHandler + strings.Repeat("h", 128)
 	}
 	st := &api.Status{}
-	for range scheduler.MaxWorkers {
+	for range record.MaxWorkers {
 		st.Workers = append(st.Workers, &api.WorkerInfo{Id: strings.Repeat("w", 128), Has: has})
 	}
 	limitLabels(st.Workers)

@@ -8,7 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/internal/route"
 	"farm/replica/internal/store"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // These times replace store.StorePatience for a deployment that would drop finished rounds. It waits for
@@ -51,7 +51,7 @@ func (w *storeWaits) end(command string) {
 
 // awaitStores lets the loops store that the command of a call concerns. It reports whether the command
 // can follow. Otherwise the call needs no further answer.
-func (n *Service) awaitStores(c *route.Call, cmd scheduler.Command) bool {
+func (n *Service) awaitStores(c *route.Call, cmd record.Command) bool {
 	c.ReleaseCredit()
 	key := string(store.Encode(cmd))
 	for {
@@ -79,8 +79,8 @@ func (n *Service) awaitStores(c *route.Call, cmd scheduler.Command) bool {
 }
 
 // patienceFor returns the time for which a command waits for stores, and whether it then takes effect without them.
-func patienceFor(cmd scheduler.Command, need scheduler.NeededStores) (_ time.Duration, dropsRounds bool) {
-	deploy, isDeploy := cmd.(*scheduler.Deploy)
+func patienceFor(cmd record.Command, need record.NeededStores) (_ time.Duration, dropsRounds bool) {
+	deploy, isDeploy := cmd.(*record.Deploy)
 	switch {
 	case !isDeploy || deploy.Force || !need.HasRounds:
 		return store.StorePatience, true

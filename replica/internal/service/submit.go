@@ -6,6 +6,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func (n *Service) submit(c *route.Call, s *api.Submit) {
@@ -48,18 +49,18 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {
-		n.submitAndWait(c, cmd, func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) })
+		n.submitAndWait(c, cmd, func(t *record.Task) { n.answerTask(c, apiconv.Task(t)) })
 		return
 	}
-	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
+	n.store.Propose(c.Request(cmd), func(r record.Result, err error) {
 		switch {
 		case err != nil:
 			n.router.Retry(c, err)
-		case r.Code == scheduler.OK:
+		case r.Code == record.OK:
 			n.answerNewTask(c, s, r.Order)
-		case r.Code == scheduler.Duplicate && r.Detail != "":
+		case r.Code == record.Duplicate && r.Detail != "":
 			n.show(c, apiconv.ShowKeyHolder(r.Detail))
-		case r.Code == scheduler.Duplicate:
+		case r.Code == record.Duplicate:
 			if other := n.otherWork(cmd); other != "" {
 				n.refuseOtherWork(c, other)
 				return
@@ -73,8 +74,8 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 
 // wouldReuseLost reports whether a submission would get an earlier result that nobody can read. The task of a stage
 // finds its earlier result only later, so any loss counts for it.
-func (n *Service) wouldReuseLost(cmd *scheduler.Submit, by string) bool {
-	var earlier *scheduler.TaskRecord
+func (n *Service) wouldReuseLost(cmd *record.Submit, by string) bool {
+	var earlier *record.Task
 	var isOfStage bool
 	n.store.FSM.View(func(s *scheduler.State) { earlier, isOfStage = s.WouldReuse(cmd, by), s.Pipelines.IsOpenStage(cmd.Job) })
 	if isOfStage {
@@ -84,15 +85,15 @@ func (n *Service) wouldReuseLost(cmd *scheduler.Submit, by string) bool {
 }
 
 // submitAndWait submits a task and passes it to then when it has finished.
-func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
+func (n *Service) submitAndWait(c *route.Call, cmd *record.Submit, then func(*record.Task)) {
 	cmd.Awaited = true
 	w := n.waiters.hold(cmd.ID, c.Stream, func(e ending) { then(e.task) })
-	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
+	n.store.Propose(c.Request(cmd), func(r record.Result, err error) {
 		if err == nil {
 			c.ReleaseCredit()
 		}
 		switch {
-		case r.Code == scheduler.OK && err == nil:
+		case r.Code == record.OK && err == nil:
 			forgetWork(c)
 			switch t := n.waiters.release(w); {
 			case t == nil: // the waiter will call then
@@ -101,7 +102,7 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 			case n.waiters.remove(w):
 				then(t)
 			}
-		case r.Code == scheduler.Duplicate && r.Detail == "" && err == nil:
+		case r.Code == record.Duplicate && r.Detail == "" && err == nil:
 			if other := n.otherWork(cmd); other != "" {
 				n.waiters.remove(w)
 				n.refuseOtherWork(c, other)
@@ -117,9 +118,9 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 			c.ReleaseCredit()
 		case err != nil:
 			n.router.Retry(c, err)
-		case r.Code == scheduler.Duplicate: // another task holds the unique key
+		case r.Code == record.Duplicate: // another task holds the unique key
 			n.waitForKeyOwner(c, cmd, r.Detail)
-		case r.Code == scheduler.Stale, r.Code == scheduler.Missing && cmd.Kind != scheduler.Run && cmd.Timers == nil:
+		case r.Code == record.Stale, r.Code == record.Missing && cmd.Kind != record.Run && cmd.Timers == nil:
 			n.router.Forward(c) // a set has got a receipt, or the task's chunks have expired: start again
 		default:
 			n.refusedSubmit(c, r)
@@ -135,7 +136,7 @@ func forgetWork(c *route.Call) {
 }
 
 // waitForKeyOwner answers a submission with the result of the task that holds its unique key.
-func (n *Service) waitForKeyOwner(c *route.Call, cmd *scheduler.Submit, owner string) {
+func (n *Service) waitForKeyOwner(c *route.Call, cmd *record.Submit, owner string) {
 	var other string
 	n.store.FSM.View(func(s *scheduler.State) { other = apiconv.OtherKeyHolder(s.Task(owner), cmd) })
 	if other != "" {
@@ -147,7 +148,7 @@ func (n *Service) waitForKeyOwner(c *route.Call, cmd *scheduler.Submit, owner st
 }
 
 // otherWork returns an error message if the task with the command's ID does different work.
-func (n *Service) otherWork(cmd *scheduler.Submit) (message string) {
+func (n *Service) otherWork(cmd *record.Submit) (message string) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		if t := s.Task(cmd.ID); t != nil {
 			message = apiconv.OtherTask(t, cmd)
@@ -158,14 +159,14 @@ func (n *Service) otherWork(cmd *scheduler.Submit) (message string) {
 
 // thenIfFinished passes the task to then if it has already finished and its waiter was not
 // called.
-func (n *Service) thenIfFinished(id string, w *waiter, then func(*scheduler.TaskRecord)) {
+func (n *Service) thenIfFinished(id string, w *waiter, then func(*record.Task)) {
 	if t := n.finishedTask(id); t != nil && n.waiters.remove(w) {
 		then(t)
 	}
 }
 
 // finishedTask returns a task if it exists and has finished, and nil otherwise.
-func (n *Service) finishedTask(id string) (t *scheduler.TaskRecord) {
+func (n *Service) finishedTask(id string) (t *record.Task) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		if x := s.Task(id); x != nil && x.State.Final() {
 			t = x
@@ -175,7 +176,7 @@ func (n *Service) finishedTask(id string) (t *scheduler.TaskRecord) {
 }
 
 // traceSubmit lets a task continue the trace of its client. A malformed trace is ignored.
-func (n *Service) traceSubmit(c *scheduler.Submit, header string) {
+func (n *Service) traceSubmit(c *record.Submit, header string) {
 	if n.traces && traceparent.Parse(header).IsValid() {
 		c.SetTrace(header)
 	}

@@ -8,6 +8,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // changeTrust carries out a call that changes the Trust, and answers when the nodes use the new one.
@@ -25,14 +26,14 @@ func (n *Service) changeTrust(c *route.Call, change func(*route.Call) error) {
 	})
 }
 
-// offerTokens takes an open farm to scheduler.StageTokens.
+// offerTokens takes an open farm to record.StageTokens.
 func (n *Service) offerTokens(c *route.Call) error {
 	admin, err := apiconv.Fingerprint(c.GetSecure().GetKey())
 	if err != nil {
 		return errs.Final(api.Code_INVALID, "%v", err)
 	}
-	if n.store.Trust().Stage < scheduler.StageTokens {
-		if err := n.members.LeaveOpenStage(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageNodes}); err != nil {
+	if n.store.Trust().Stage < record.StageTokens {
+		if err := n.members.LeaveOpenStage(n.life.Ctx, &record.Secure{Stage: record.StageNodes}); err != nil {
 			return err
 		}
 		if late := n.members.AwaitSpread(n.life.Ctx, true); late != "" {
@@ -42,7 +43,7 @@ func (n *Service) offerTokens(c *route.Call) error {
 		if err != nil {
 			return err
 		}
-		if err := n.store.Commit(n.life.Ctx, &scheduler.Secure{Stage: scheduler.StageTokens, Authority: security.StoredAuthority(authority), Admin: admin}); err != nil {
+		if err := n.store.Commit(n.life.Ctx, &record.Secure{Stage: record.StageTokens, Authority: security.StoredAuthority(authority), Admin: admin}); err != nil {
 			return err
 		}
 	}
@@ -55,7 +56,7 @@ func (n *Service) offerTokens(c *route.Call) error {
 }
 
 func (n *Service) requireTokens(c *route.Call) error {
-	return n.store.Commit(n.life.Ctx, c.Request(&scheduler.Secure{Stage: scheduler.StageSecured}))
+	return n.store.Commit(n.life.Ctx, c.Request(&record.Secure{Stage: record.StageSecured}))
 }
 
 func (n *Service) rotateAuthority(c *route.Call) error {
@@ -67,5 +68,5 @@ func (n *Service) rotateAuthority(c *route.Call) error {
 	if err != nil {
 		return err
 	}
-	return n.store.Commit(n.life.Ctx, c.Request(&scheduler.Rotate{Generation: t.Generation + 1, Authority: security.StoredAuthority(next)}))
+	return n.store.Commit(n.life.Ctx, c.Request(&record.Rotate{Generation: t.Generation + 1, Authority: security.StoredAuthority(next)}))
 }

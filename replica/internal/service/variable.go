@@ -11,6 +11,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // maxAnswer is the largest JSON text of a value in an answer, in bytes.
@@ -82,7 +83,7 @@ func isBasicType(t string) bool {
 func jsonMethods(s *scheduler.State, ns string) (names []string) {
 	compiled := false
 	var marks []string
-	s.StoredItems(ns, 0, func(it scheduler.Item, _ uint64) {
+	s.StoredItems(ns, 0, func(it record.Item, _ uint64) {
 		if name, ok := namespace.JSONMethod(it.Key); ok {
 			names = append(names, name)
 		}

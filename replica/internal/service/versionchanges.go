@@ -7,6 +7,7 @@ import (
 	"farm/internal/namespace"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // MaxListedChanges is the number of changed items that an answer names for one version.
@@ -26,7 +27,7 @@ func listChanges(ns string) apiconv.View {
 	}
 }
 
-func itemChanges(items []scheduler.ChangedItem) (out []*api.ItemChange) {
+func itemChanges(items []record.ChangedItem) (out []*api.ItemChange) {
 	for _, it := range items {
 		kind, name, _ := strings.Cut(it.Key, "/")
 		change := "changed"

@@ -8,6 +8,7 @@ import (
 
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // waiters holds the callbacks that wait for the end of tasks and jobs. The apply path of this
@@ -24,14 +25,14 @@ type waiter struct {
 	timer  *time.Timer // set by limit; otherwise nil
 	gone   bool
 
-	held  bool                  // see hold
-	early *scheduler.TaskRecord // newest task that has ended while the waiter was held
+	held  bool         // see hold
+	early *record.Task // newest task that has ended while the waiter was held
 }
 
 // ending holds the finished task or job.
 type ending struct {
-	task *scheduler.TaskRecord
-	job  *scheduler.Job
+	task *record.Task
+	job  *record.Job
 }
 
 func (e ending) final() bool {
@@ -55,7 +56,7 @@ func (ws *waiters) hold(id string, s *route.Stream, then func(ending)) *waiter {
 }
 
 // release lets a held waiter be called. It returns the task that has ended meanwhile, or nil.
-func (ws *waiters) release(w *waiter) *scheduler.TaskRecord {
+func (ws *waiters) release(w *waiter) *record.Task {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w.held = false

@@ -16,6 +16,7 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // waitingRoom holds submissions that wait because their queue, their namespace or the memory is full. Only the
@@ -52,7 +53,7 @@ type place struct {
 
 func placeOf(c *route.Call) place {
 	s := c.GetSubmit()
-	p := place{queue: cmp.Or(s.Queue, scheduler.DefaultQueue), namespace: s.Namespace}
+	p := place{queue: cmp.Or(s.Queue, record.DefaultQueue), namespace: s.Namespace}
 	if !c.RoomWait.ForMemory {
 		return p
 	}
@@ -68,7 +69,7 @@ func placeOf(c *route.Call) place {
 }
 
 // newRoomWait returns the wait of a submission that arrives now.
-func newRoomWait(s *api.Submit, task scheduler.Submit) *route.RoomWait {
+func newRoomWait(s *api.Submit, task record.Submit) *route.RoomWait {
 	now := time.Now()
 	task.Body = nil
 	return &route.RoomWait{Since: now.Add(-time.Duration(s.RoomWaited)), Until: now.Add(time.Duration(s.RoomWait)), Task: task}
@@ -152,7 +153,7 @@ func placeholder(c *route.Call) *route.Call {
 // takeFinished removes and returns the submissions whose wait is over: ready ones have room
 // now, and late ones have waited as long as their clients allow, or are recalled. free returns the
 // room for tasks like the given one.
-func (r *waitingRoom) takeFinished(free func(*scheduler.Submit) int, now time.Time) (ready, late []*route.Call) {
+func (r *waitingRoom) takeFinished(free func(*record.Submit) int, now time.Time) (ready, late []*route.Call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.bytes = 0
@@ -192,7 +193,7 @@ func (r *waitingRoom) takeFinished(free func(*scheduler.Submit) int, now time.Ti
 // cancellation is a request to cancel a task, whose submissions may still wait for room.
 type cancellation struct {
 	id       string
-	limited  *scheduler.Token // a limited token can cancel only its own submissions
+	limited  *record.Token // a limited token can cancel only its own submissions
 	withdrew bool
 }
 
@@ -246,9 +247,9 @@ func (r *waitingRoom) run(ctx context.Context, n *Service) {
 			return
 		case <-r.recheck:
 		}
-		free := func(*scheduler.Submit) int { return scheduler.MaxLive } // a follower forwards all of them to the leader
+		free := func(*record.Submit) int { return record.MaxLive } // a follower forwards all of them to the leader
 		if n.store.Leads() {
-			free = func(task *scheduler.Submit) (left int) {
+			free = func(task *record.Submit) (left int) {
 				n.store.FSM.View(func(s *scheduler.State) { left = s.RoomFor(task) })
 				return left
 			}
@@ -267,7 +268,7 @@ func (r *waitingRoom) run(ctx context.Context, n *Service) {
 
 // refusedSubmit answers a submission that was refused. If the submission only lacks room and
 // its client is willing to wait, it waits instead.
-func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
+func (n *Service) refusedSubmit(c *route.Call, r record.Result) {
 	if r.Full && c.RoomWait != nil {
 		n.store.FSM.View(func(s *scheduler.State) {
 			memory := s.Memory()
@@ -276,7 +277,7 @@ func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 		n.waitingRoom.add(c, r.Detail)
 		return
 	}
-	if r.Code == scheduler.NotFound {
+	if r.Code == record.NotFound {
 		n.store.FSM.View(func(s *scheduler.State) { r = apiconv.ExplainJobAsDependency(s, c.GetSubmit(), c.Limited, r) })
 	}
 	n.refuse(c, r)
@@ -288,9 +289,9 @@ func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 func (n *Service) cancelTask(c *route.Call, id string) {
 	x := &cancellation{id: id, limited: c.Limited}
 	n.waitingRoom.beginCancel(x)
-	n.store.Propose(c.Request(&scheduler.Cancel{ID: id}), func(r scheduler.Result, err error) {
-		if withdrew := n.waitingRoom.endCancel(x); withdrew && err == nil && r.Code == scheduler.NotFound {
-			n.answerTask(c, &api.Task{Id: id, State: scheduler.Cancelled.String()})
+	n.store.Propose(c.Request(&record.Cancel{ID: id}), func(r record.Result, err error) {
+		if withdrew := n.waitingRoom.endCancel(x); withdrew && err == nil && r.Code == record.NotFound {
+			n.answerTask(c, &api.Task{Id: id, State: record.Cancelled.String()})
 			return
 		}
 		n.answerOperation(c, apiconv.OperationOf(c.Call), r, err)

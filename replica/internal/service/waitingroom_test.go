@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/api"
 	"farm/replica/internal/route"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The waiting room keeps a limited number of bytes. All submissions still leave it with their work, and in their order.
@@ -18,13 +18,13 @@ func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 	r := newWaitingRoom()
 	submit := func(i uint64) {
 		s := &api.Submit{Id: fmt.Sprint(i), RoomWait: int64(time.Hour), Work: &api.Work{Source: sources[i%2]}}
-		r.add(&route.Call{Call: &api.Call{Seq: i, Op: &api.Call_Submit{Submit: s}}, RoomWait: newRoomWait(s, scheduler.Submit{})}, "full")
+		r.add(&route.Call{Call: &api.Call{Seq: i, Op: &api.Call_Submit{Submit: s}}, RoomWait: newRoomWait(s, record.Submit{})}, "full")
 	}
 	for i := range uint64(count) {
 		submit(i)
 	}
 	var kept int64
-	for _, c := range r.queues[place{queue: scheduler.DefaultQueue}] {
+	for _, c := range r.queues[place{queue: record.DefaultQueue}] {
 		kept += c.DataBytes()
 	}
 	if kept > route.MaxKeptRequestBytes {
@@ -32,7 +32,7 @@ func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 	}
 	var next uint64
 	take := func() (recalled []*route.Call) {
-		ready, recalled := r.takeFinished(func(*scheduler.Submit) int { return 7 }, time.Now())
+		ready, recalled := r.takeFinished(func(*record.Submit) int { return 7 }, time.Now())
 		for _, c := range ready {
 			if source := c.GetSubmit().GetWork().GetSource(); c.Seq != next || source != sources[next%2] {
 				t.Fatalf("submission %d with %d bytes has the turn of %d", c.Seq, len(source), next)

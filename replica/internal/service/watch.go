@@ -10,6 +10,7 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/watch"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Watch sends the events of a task until it has finished, or until this node no longer leads: workers
@@ -22,7 +23,7 @@ func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 		if err = security.CheckWatch(s, q.By, q.Id); err != nil {
 			return
 		}
-		var state scheduler.TaskState
+		var state record.TaskState
 		if t := s.Task(q.Id); t != nil {
 			state = t.State
 		}

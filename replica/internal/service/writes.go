@@ -11,6 +11,7 @@ import (
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Write carries out a call that changes the state. This node leads, or led a moment ago.
@@ -36,11 +37,11 @@ func (n *Service) Write(c *route.Call) {
 			n.life.Go(func() { n.commitSets(c, op.Commit) })
 		}
 	case *api.Call_Drop:
-		n.submitNamespaceTask(c, op.Drop, scheduler.Drop, dropBody(op.Drop))
+		n.submitNamespaceTask(c, op.Drop, record.Drop, dropBody(op.Drop))
 	case *api.Call_Restore:
-		n.submitNamespaceTask(c, op.Restore, scheduler.Restore, restoreBody(op.Restore))
+		n.submitNamespaceTask(c, op.Restore, record.Restore, restoreBody(op.Restore))
 	case *api.Call_Fork:
-		n.submitNamespaceTask(c, op.Fork, scheduler.Fork, scheduler.ForkBody(op.Fork.GetFrom()))
+		n.submitNamespaceTask(c, op.Fork, record.Fork, record.ForkBody(op.Fork.GetFrom()))
 	case *api.Call_Import:
 		n.importItems(c, op.Import)
 	case *api.Call_DrainWorker:
@@ -82,14 +83,14 @@ func attachedTo(c *api.Call) *api.Attachments {
 
 // operate applies the command of an operation, and answers the call with the result.
 func (n *Service) operate(c *route.Call, o *apiconv.Operation) {
-	var cmd scheduler.Command
+	var cmd record.Command
 	var err error
 	now := n.store.Clock.CalendarTime()
 	var concernsLoops bool
 	n.store.FSM.View(func(s *scheduler.State) {
 		cmd, err = o.Command(s, now)
 		isPossible := err == nil && cmd != nil
-		concernsLoops = isPossible && len(s.StoresBefore(cmd).Loops) > 0 && s.Permits(c.By, cmd).Code == scheduler.OK
+		concernsLoops = isPossible && len(s.StoresBefore(cmd).Loops) > 0 && s.Permits(c.By, cmd).Code == record.OK
 	})
 	switch refused, hasCode := errors.AsType[*transfer.RefusedError](err); {
 	case hasCode:
@@ -109,8 +110,8 @@ func (n *Service) operate(c *route.Call, o *apiconv.Operation) {
 	}
 }
 
-func (n *Service) proposeOperation(c *route.Call, o *apiconv.Operation, cmd scheduler.Command) {
-	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
+func (n *Service) proposeOperation(c *route.Call, o *apiconv.Operation, cmd record.Command) {
+	n.store.Propose(c.Request(cmd), func(r record.Result, err error) {
 		if err == nil && o.Accepted(r) && n.stillCancels(cmd) {
 			n.life.Go(func() { n.answerOperation(c, o, r, n.finishCancelling(cmd)) })
 			return
@@ -125,30 +126,30 @@ func (n *Service) proposeOperation(c *route.Call, o *apiconv.Operation, cmd sche
 
 // replaceLoop removes the failed loop that has the ID of a call, and then starts the call again. The
 // removal of its tasks can take many log entries, which the command of the new loop cannot wait for.
-func (n *Service) replaceLoop(c *route.Call, refusal scheduler.Result) {
-	removal := &scheduler.ChangeStep{ID: c.GetOpenStep().GetId(), Change: scheduler.RemoveStep}
-	if n.store.Commit(n.life.Ctx, scheduler.WithToken(c.By, removal)) != nil || n.finishCancelling(removal) != nil {
+func (n *Service) replaceLoop(c *route.Call, refusal record.Result) {
+	removal := &record.ChangeStep{ID: c.GetOpenStep().GetId(), Change: record.RemoveStep}
+	if n.store.Commit(n.life.Ctx, record.WithToken(c.By, removal)) != nil || n.finishCancelling(removal) != nil {
 		n.refuse(c, refusal)
 		return
 	}
 	n.router.Forward(c)
 }
 
-func (n *Service) stillCancels(cmd scheduler.Command) (more bool) {
+func (n *Service) stillCancels(cmd record.Command) (more bool) {
 	n.store.FSM.View(func(s *scheduler.State) { more = s.StillCancels(cmd) })
 	return more
 }
 
 // finishCancelling returns when a command has reached all its tasks, on which the next call of its client may rely.
-func (n *Service) finishCancelling(cmd scheduler.Command) (err error) {
+func (n *Service) finishCancelling(cmd record.Command) (err error) {
 	for err == nil && n.stillCancels(cmd) {
-		err = n.store.Commit(n.life.Ctx, &scheduler.Tick{})
+		err = n.store.Commit(n.life.Ctx, &record.Tick{})
 	}
 	return err
 }
 
 // answerOperation answers a call with the result of its operation's command.
-func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r scheduler.Result, err error) {
+func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r record.Result, err error) {
 	switch {
 	case err != nil:
 		n.router.Retry(c, err)
@@ -160,8 +161,8 @@ func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r schedul
 }
 
 // refuse answers a call that can have attachments with the refusal of its command.
-func (n *Service) refuse(c *route.Call, r scheduler.Result) {
-	if r.Code == scheduler.Missing {
+func (n *Service) refuse(c *route.Call, r record.Result) {
+	if r.Code == record.Missing {
 		c.FailWith(warning.MissingChunks(r.Detail))
 		return
 	}
@@ -169,11 +170,11 @@ func (n *Service) refuse(c *route.Call, r scheduler.Result) {
 		c.FailWith(apiconv.JobStopped(r))
 		return
 	}
-	if r.Code == scheduler.Conflict {
+	if r.Code == record.Conflict {
 		n.refuseConflict(c, r)
 		return
 	}
-	if r.Code == scheduler.Denied {
+	if r.Code == record.Denied {
 		n.store.FSM.View(func(s *scheduler.State) { r = security.ExplainTakenID(s, c.Limited, c.Call, r) })
 	}
 	c.Refuse(r)

@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/problem"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file checks that farm's advice is safe: no heard failure runs again, no timer fires early, and no
@@ -34,30 +34,30 @@ func (k *expectedTask) isHeard() bool {
 	if k.call == nil {
 		return k.awaited
 	}
-	isDeclinedRequest := k.call.reply != nil && k.call.declined && k.final == scheduler.Failed
+	isDeclinedRequest := k.call.reply != nil && k.call.declined && k.final == record.Failed
 	return k.call.isFront || k.call.replied || k.awaited || k.hasCaller() || isDeclinedRequest
 }
 
 // hearCommands returns what a client sends after it has waited for one of the failed tasks.
-func (c *checker) hearCommands(e *Event) []scheduler.Command {
+func (c *checker) hearCommands(e *Event) []record.Command {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(c.tasks)), func(id string) bool {
 		k := c.tasks[id]
-		return k.final != scheduler.Failed || k.job != "" || k.isHeard()
+		return k.final != record.Failed || k.job != "" || k.isHeard()
 	})
 	if len(ids) == 0 {
 		return nil
 	}
 	id := ids[uint64(e.N)%uint64(len(ids))]
-	return []scheduler.Command{&scheduler.Hear{ID: id, Order: c.state.Task(id).Order}}
+	return []record.Command{&record.Hear{ID: id, Order: c.state.Task(id).Order}}
 }
 
 // followHearing follows a client that has waited for a task after its submission.
-func (c *checker) followHearing(x *scheduler.Hear) {
+func (c *checker) followHearing(x *record.Hear) {
 	k := c.tasks[x.ID]
 	if k == nil || k.isRelied {
 		return
 	}
-	if k.final == scheduler.Failed && c.state.Task(k.id).Order == x.Order {
+	if k.final == record.Failed && c.state.Task(k.id).Order == x.Order {
 		k.awaited = true
 	}
 }
@@ -68,7 +68,7 @@ func (k *expectedTask) isObjectsTimer() bool {
 
 // isOwed reports whether a task is a cancelled reply for which its object waits.
 func (k *expectedTask) isOwed() bool {
-	return k.final == scheduler.Cancelled && k.call.request != nil && k.canStillRun()
+	return k.final == record.Cancelled && k.call.request != nil && k.canStillRun()
 }
 
 // checkOwed checks that the status counts the cancelled replies for which objects wait.
@@ -100,7 +100,7 @@ func (o *operator) checkSeen(problems []*api.Problem) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
 		k := o.tasks[id]
-		isFailure := k.final == scheduler.Failed && !k.replaced
+		isFailure := k.final == record.Failed && !k.replaced
 		isUnheard := isFailure && !k.isHeard() && !o.state.Task(id).Outdated()
 		switch isShown := slices.Contains(shown, k); {
 		case isShown && !isUnheard:
@@ -149,7 +149,7 @@ func (o *operator) checkAftermath() {
 // checkRemovedFailures checks that farm accepts the removal of the failed tasks that its status shows.
 func (o *operator) checkRemovedFailures(list []*expectedTask) {
 	for _, k := range list {
-		if r := o.state.Step(&scheduler.PurgeTask{ID: k.id}); r.Code != scheduler.OK {
+		if r := o.state.Step(&record.PurgeTask{ID: k.id}); r.Code != record.OK {
 			o.w.fail("advice", "task %s cannot be removed: %s", k.id, r.Detail)
 		}
 	}
@@ -163,18 +163,18 @@ func (o *operator) checkWeeksLater() {
 	}
 	before := o.inState("unheard")
 	for range 2 {
-		o.state.Advance(o.state.Clock + 2*scheduler.Retention)
+		o.state.Advance(o.state.Clock + 2*record.Retention)
 	}
 	o.checkOwed(o.problems())
 	unheard := o.inState("unheard")
 	for _, k := range before {
 		isMessage := k.call != nil && k.call.sender != "" && !k.call.isTied()
-		if isMessage && o.state.Level == scheduler.NewestLevel && !slices.Contains(unheard, k) {
+		if isMessage && o.state.Level == record.NewestLevel && !slices.Contains(unheard, k) {
 			o.w.fail("unseen", "weeks later the failed message %s is no problem any more", k.id)
 		}
 	}
 	for _, k := range o.calls {
-		if !k.call.isTied() || k.final != scheduler.Failed {
+		if !k.call.isTied() || k.final != record.Failed {
 			continue
 		}
 		if isProblem := slices.Contains(unheard, k); isProblem != k.canStillRun() {

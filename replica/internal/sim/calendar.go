@@ -3,6 +3,7 @@ package sim
 import (
 	"farm/replica/internal/logtime"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file simulates the clocks of nodes. Every node has its own wall clock, which faults
@@ -46,16 +47,16 @@ func (n *node) checkCalendar() {
 	}
 	if by := logtime.Correction(differences); by != 0 {
 		n.correcting = true
-		n.propose(&scheduler.SetShift{Shift: n.clock.Shift() + by}, func(scheduler.Result, error) { n.correcting = false })
+		n.propose(&record.SetShift{Shift: n.clock.Shift() + by}, func(record.Result, error) { n.correcting = false })
 	}
 }
 
 // rewind returns the commands that give schedules their right next time after the calendar
 // was corrected backwards.
-func (n *node) rewind(s *scheduler.State) (out []*scheduler.FireSchedule) {
+func (n *node) rewind(s *scheduler.State) (out []*record.FireSchedule) {
 	for _, x := range s.Schedules() {
 		if next := (max(n.today(), x.Last)/everyTick + 1) * everyTick; !x.Paused && next < x.Next {
-			out = append(out, &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next})
+			out = append(out, &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next})
 		}
 	}
 	return out

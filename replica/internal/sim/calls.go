@@ -7,7 +7,8 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // This file checks the calls of methods: their answers, timers and replies, and what removals and operators do to them.
@@ -51,7 +52,7 @@ func (x *expectedCall) isTied() bool { return x.name != "" || x.request != nil }
 
 // canStillRun reports whether a call is live, or could be after a retry. k can be nil.
 func (k *expectedTask) canStillRun() bool {
-	return k != nil && k.final != scheduler.Succeeded && !k.call.unwanted && !k.call.removed
+	return k != nil && k.final != record.Succeeded && !k.call.unwanted && !k.call.removed
 }
 
 // needsRepair reports whether a task is a request that has ended without an outcome for its reply. k can be nil.
@@ -63,11 +64,11 @@ func (k *expectedTask) needsRepair() bool {
 }
 
 func (k *expectedTask) endedBadly() bool {
-	return k.final == scheduler.Failed || k.final == scheduler.Cancelled
+	return k.final == record.Failed || k.final == record.Cancelled
 }
 
 // addCall marks a task that the checker has just added as a call.
-func (c *checker) addCall(x *scheduler.Submit) *expectedCall {
+func (c *checker) addCall(x *record.Submit) *expectedCall {
 	k := c.tasks[x.ID]
 	k.call = &expectedCall{method: kinds.CallIn(x.Body), isTimer: x.Delay > 0}
 	c.calls = append(c.calls, k)
@@ -75,7 +76,7 @@ func (c *checker) addCall(x *scheduler.Submit) *expectedCall {
 }
 
 // followClient follows an accepted submission.
-func (c *checker) followClient(x *scheduler.Submit, isFront bool) {
+func (c *checker) followClient(x *record.Submit, isFront bool) {
 	if isMethod(x) {
 		c.addCall(x).isFront = isFront
 	} else if isFront {
@@ -84,34 +85,34 @@ func (c *checker) followClient(x *scheduler.Submit, isFront bool) {
 }
 
 // followOperator checks the result of an operator's command, before the other checks follow it.
-func (c *checker) followOperator(cmd scheduler.Command, r scheduler.Result) {
-	ok := r.Code == scheduler.OK
+func (c *checker) followOperator(cmd record.Command, r record.Result) {
+	ok := r.Code == record.OK
 	switch x := cmd.(type) {
-	case *scheduler.Deploy:
+	case *record.Deploy:
 		if ok {
 			c.followDeploy(x)
 		}
 		c.compareDeployments(c.state)
-	case *scheduler.RemoveDeployment:
+	case *record.RemoveDeployment:
 		if ok {
 			c.followUndeploy(x.Pattern)
 		}
 		c.compareDeployments(c.state)
-	case *scheduler.Detach:
+	case *record.Detach:
 		if k := c.findCall(x.ID); k != nil && k.final == 0 {
 			c.detached[k.id] = true
 		}
-	case *scheduler.Hear:
+	case *record.Hear:
 		c.followHearing(x)
-	case *scheduler.Cancel:
+	case *record.Cancel:
 		if k := c.findCall(x.ID); ok && k != nil {
 			k.call.stopped = true
 		}
-	case *scheduler.Retry:
-		if k := c.findCall(x.ID); k != nil && k.endedBadly() && r.Code != scheduler.Duplicate {
+	case *record.Retry:
+		if k := c.findCall(x.ID); k != nil && k.endedBadly() && r.Code != record.Duplicate {
 			c.checkRetry(k, x.Selected, r)
 		}
-	case *scheduler.PurgeTask:
+	case *record.PurgeTask:
 		if ok {
 			c.followRemovedCall(c.tasks[x.ID])
 		}
@@ -127,7 +128,7 @@ func (c *checker) findCall(id string) *expectedTask {
 }
 
 // checkRetry checks that farm refuses the retry of a failed or cancelled call exactly if it must.
-func (c *checker) checkRetry(k *expectedTask, selected bool, r scheduler.Result) {
+func (c *checker) checkRetry(k *expectedTask, selected bool, r record.Result) {
 	var check, reason string
 	switch {
 	case selected && k.call.isFront:
@@ -141,7 +142,7 @@ func (c *checker) checkRetry(k *expectedTask, selected bool, r scheduler.Result)
 	case k.call.request.needsRepair():
 		check, reason = "reply", "its request has no outcome"
 	}
-	switch ok := r.Code == scheduler.OK; {
+	switch ok := r.Code == record.OK; {
 	case ok && check != "":
 		c.w.fail(check, "call %s was retried, although %s", k.id, reason)
 	case ok:
@@ -168,14 +169,14 @@ func (c *checker) followRemovedCall(k *expectedTask) {
 }
 
 // followMethod follows the accepted report of a task, if that is a call.
-func (c *checker) followMethod(k *expectedTask, x *scheduler.Complete) {
+func (c *checker) followMethod(k *expectedTask, x *record.Complete) {
 	if k.call == nil {
 		return
 	}
 	if k.pool != nil {
 		k.pool.measured[x.Worker] = true
 	}
-	if x.Status == scheduler.Stopped { // it may not have started
+	if x.Status == record.Stopped { // it may not have started
 		return
 	}
 	in := c.instructions[*k.current]
@@ -184,14 +185,14 @@ func (c *checker) followMethod(k *expectedTask, x *scheduler.Complete) {
 		c.checkReply(k, in.RepliesTo)
 	}
 	k.call.declined = k.work.op == opDecline
-	if x.Status == scheduler.Success {
+	if x.Status == record.Success {
 		c.addMessages(k, x)
 	}
 }
 
 // addMessages adds the messages, timers and replies of a successful method.
-func (c *checker) addMessages(k *expectedTask, x *scheduler.Complete) {
-	if t := c.state.Task(k.id); t.State != scheduler.Succeeded {
+func (c *checker) addMessages(k *expectedTask, x *record.Complete) {
+	if t := c.state.Task(k.id); t.State != record.Succeeded {
 		c.w.fail("once", "call %s is %s after its success: %q", k.id, t.State, t.Causes)
 	}
 	for _, m := range x.Submits {
@@ -221,7 +222,7 @@ func (c *checker) addMessages(k *expectedTask, x *scheduler.Complete) {
 func (c *checker) checkReply(k *expectedTask, told *api.RequestEnd) {
 	c.w.stats.replies++
 	request := k.call.request
-	succeeded := request.final == scheduler.Succeeded
+	succeeded := request.final == record.Succeeded
 	declined := request.call.declined && request.call.replied
 	unanswered := !succeeded && !declined
 	if told.GetRequest() != request.id || (told.GetError() == "") != succeeded || told.GetUnanswered() != unanswered {
@@ -231,15 +232,15 @@ func (c *checker) checkReply(k *expectedTask, told *api.RequestEnd) {
 }
 
 // callEnded checks who hears of the end of a call.
-func (c *checker) callEnded(k *expectedTask, t *scheduler.TaskRecord) {
+func (c *checker) callEnded(k *expectedTask, t *record.Task) {
 	call := k.call
-	if k.final == scheduler.Cancelled {
+	if k.final == record.Cancelled {
 		c.cancelled = append(c.cancelled, k)
 	}
 	// The removal of its object ends a reply at once, even if only a later portion cancels its task.
 	if call.reply != nil && call.reply.final == 0 && !call.reply.call.unwanted {
 		expired := k.deadline > 0 && c.clock >= k.deadline
-		call.replied = k.final != scheduler.Failed || call.declined || call.stopped || expired
+		call.replied = k.final != record.Failed || call.declined || call.stopped || expired
 	}
 	if !k.endedBadly() {
 		return
@@ -253,24 +254,24 @@ func (c *checker) callEnded(k *expectedTask, t *scheduler.TaskRecord) {
 	}
 	callerHasError := k.hasCaller() && call.declined && !c.detached[k.id]
 	wantParked := !callerHasError && !call.replied
-	if k.final == scheduler.Failed && t.Answered() == wantParked {
+	if k.final == record.Failed && t.Answered() == wantParked {
 		c.w.fail("answer", "call %s has parked=%t, want %t: %q", k.id, !t.Answered(), wantParked, t.Causes)
 	}
 }
 
 // followObjectChange follows a successful task if it has removed or restored an object.
-func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) {
+func (c *checker) followObjectChange(by *expectedTask, t *record.Task) {
 	closes := by.work.op == opClose
-	removes := closes || by.kind == scheduler.Drop
-	if !removes && by.kind != scheduler.Restore {
+	removes := closes || by.kind == record.Drop
+	if !removes && by.kind != record.Restore {
 		return
 	}
 	c.checkRequestsNamed(by, t.TimerRemark())
 	if o, remark := c.w.operator, t.TimerRemark(); o != nil && remark != "" {
 		c.w.after(settling, func() { o.follow(advice{text: remark, task: by.id}) })
 	}
-	endsTimers := by.kind == scheduler.Drop && len(by.body) > 0
-	endsOwn := closes || (removes && c.state.Level >= scheduler.RestoredTimers)
+	endsTimers := by.kind == record.Drop && len(by.body) > 0
+	endsOwn := closes || (removes && c.state.Level >= since.RestoredTimers)
 	var left []string
 	for _, k := range c.calls {
 		isTied, isOwn := k.call.isTied(), k.call.sender == k.namespace

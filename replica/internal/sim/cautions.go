@@ -5,7 +5,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/warning/caution"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The operator retries each failed task without a caution, as "farm task retry --all
@@ -24,8 +24,8 @@ func (o *operator) failedTasks() (with []*api.Task, without []*expectedTask) {
 	return with, without
 }
 
-func (o *operator) retryInBulk(k *expectedTask) *scheduler.Retry {
-	return &scheduler.Retry{ID: k.id, Request: o.nextCallName(), Selected: true}
+func (o *operator) retryInBulk(k *expectedTask) *record.Retry {
+	return &record.Retry{ID: k.id, Request: o.nextCallName(), Selected: true}
 }
 
 func (o *operator) retryWithoutCautions(advice) {
@@ -45,7 +45,7 @@ func (o *operator) harmOfRetry(k *expectedTask) string {
 		return "run early"
 	case k.deadline != 0 && k.deadline <= o.state.Clock:
 		return "run after its deadline"
-	case k.namespace != "" && k.kind != scheduler.Drop && o.version(k.namespace) == 0:
+	case k.namespace != "" && k.kind != record.Drop && o.version(k.namespace) == 0:
 		return "run in a removed object"
 	}
 	return ""
@@ -81,7 +81,7 @@ func (o *operator) hasSequel(k *expectedTask, codes []string) bool {
 
 func (o *operator) hasSucceededMessage(sender, receiver string) bool {
 	for _, k := range o.tasks {
-		if k.call != nil && k.call.sender == sender && k.namespace == receiver && k.final == scheduler.Succeeded {
+		if k.call != nil && k.call.sender == sender && k.namespace == receiver && k.final == record.Succeeded {
 			return true
 		}
 	}
@@ -111,7 +111,7 @@ func (o *operator) checkRetriesWithoutCautions() {
 	}
 	s := o.reloaded().state
 	for _, k := range without {
-		if r := s.Step(o.retryInBulk(k)); r.Code != scheduler.OK && !r.Full {
+		if r := s.Step(o.retryInBulk(k)); r.Code != record.OK && !r.Full {
 			o.w.fail("caution", "task %s has no caution, but its retry is refused: %s", k.id, r.Detail)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"farm/fsm"
 	"farm/internal/base/wire"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // checker applies the committed log to its own scheduler and checks the decisions. It
@@ -62,7 +63,7 @@ type attemptID struct {
 type expectedTask struct {
 	id        string
 	namespace string
-	kind      scheduler.Kind
+	kind      record.Kind
 	work      work
 	body      []byte
 	job       string
@@ -85,8 +86,8 @@ type expectedTask struct {
 	isFromOutside bool // a task outside the group of its step has sent it
 	lostReceiver  bool // it has been for the group of a step that was undone
 	needs         []string
-	requires      scheduler.Requirements
-	unique        *scheduler.UniqueKey
+	requires      record.Requirements
+	unique        *record.UniqueKey
 	number        int // position in the order of submissions and retries
 	timing
 	waitingAfter uint32 // 1 + its last attempt if it could start after the last step but for capacity, see checkPassing
@@ -97,7 +98,7 @@ type expectedTask struct {
 	step   *expectedStep // nil unless it is a part or message
 	call   *expectedCall // nil unless it calls a method
 	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
-	final  scheduler.TaskState
+	final  record.TaskState
 	result string // outcome and causes after the end
 
 	batchOrder uint64 // of a part: the Order of the batch that has yielded first
@@ -114,7 +115,7 @@ type expectedNamespace struct {
 
 func (d *expectedNamespace) version() uint64 { return uint64(len(d.versions)) }
 
-func (d *expectedNamespace) apply(c *scheduler.Delta) {
+func (d *expectedNamespace) apply(c *record.Delta) {
 	if !c.Empty() {
 		d.items = applyChange(d.items, c)
 		d.versions = append(d.versions, d.items)
@@ -135,7 +136,7 @@ type expectedJob struct {
 	owed      map[string]bool // tasks that succeeded after the job was cancelled, and are not folded
 	folded    map[string]bool // tasks whose fold succeeded
 
-	speculation scheduler.SpeculationMode
+	speculation record.SpeculationMode
 }
 
 func newChecker(w *world) *checker {
@@ -150,7 +151,7 @@ func newChecker(w *world) *checker {
 	return c
 }
 
-// mapRecords is the simplest implementation of scheduler.Records.
+// mapRecords is the simplest implementation of record.Records.
 type mapRecords map[string][]byte
 
 func (r mapRecords) Get(key string) []byte { return r[key] }
@@ -218,7 +219,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		c.w.fail("clock", "at entry %d the log time is %d, want %d", index, got, c.clock)
 	}
 	c.enqueueDue()
-	c.followEffects(nil, scheduler.Result{}, c.state.Effects())
+	c.followEffects(nil, record.Result{}, c.state.Effects())
 	for _, sent := range cmds {
 		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
@@ -228,7 +229,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		c.followOperator(cmd, r)
 		c.checkStep(cmd, r, before)
 		c.followStepCommand(cmd, r)
-		if x, ok := cmd.(*scheduler.Submit); ok && r.Code == scheduler.OK {
+		if x, ok := cmd.(*record.Submit); ok && r.Code == record.OK {
 			c.followClient(x, isFront)
 		}
 		c.followEffects(cmd, r, c.state.Effects())
@@ -262,56 +263,56 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 }
 
 // describe returns a command and its result as text for the trace.
-func describe(cmd scheduler.Command, r scheduler.Result) string {
+func describe(cmd record.Command, r record.Result) string {
 	text := strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*scheduler.")
 	switch x := cmd.(type) {
-	case *scheduler.Submit:
+	case *record.Submit:
 		text += " " + x.ID
-	case *scheduler.Cancel:
+	case *record.Cancel:
 		text += " " + x.ID
-	case *scheduler.Complete:
+	case *record.Complete:
 		text += fmt.Sprintf(" %s attempt %d status %d of %s/%d epoch %d base %d", x.Task, x.Attempt, x.Status, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion)
-	case *scheduler.Return:
+	case *record.Return:
 		text += fmt.Sprintf(" of %s/%d: %v", x.Worker, x.Incarnation, x.Attempts)
-	case *scheduler.WorkerUp:
+	case *record.WorkerUp:
 		text += fmt.Sprintf(" %s/%d held %v", x.Worker, x.Incarnation, x.Held)
-	case *scheduler.OrderWorker:
+	case *record.OrderWorker:
 		text += fmt.Sprintf(" %s: %d", x.Worker, x.Order)
-	case *scheduler.WorkerLost:
+	case *record.WorkerLost:
 		text += fmt.Sprintf(" %s/%d began %v guess %v", x.Worker, x.Incarnation, x.Began, x.Guess)
-	case *scheduler.WorkerSilent:
+	case *record.WorkerSilent:
 		text += fmt.Sprintf(" %s/%d began %v guess %v awaited %v", x.Worker, x.Incarnation, x.Began, x.Guess, x.Awaited)
-	case *scheduler.WorkerHeard:
+	case *record.WorkerHeard:
 		text += fmt.Sprintf(" %s/%d patience %v resent %v", x.Worker, x.Incarnation, time.Duration(x.Patience), x.Resent)
-	case *scheduler.SaveCheckpoint:
+	case *record.SaveCheckpoint:
 		text += fmt.Sprintf(" %q, number %d of %s/%d", x.Data, x.Number, x.Worker, x.Incarnation)
-	case *scheduler.OpenJob:
+	case *record.OpenJob:
 		text += " " + x.ID
-	case *scheduler.SealJob:
+	case *record.SealJob:
 		text += " " + x.ID
-	case *scheduler.CancelJob:
+	case *record.CancelJob:
 		text += " " + x.ID
-	case *scheduler.LimitJob:
+	case *record.LimitJob:
 		text += fmt.Sprintf(" %s: %d", x.ID, x.Concurrency)
-	case *scheduler.Retry:
+	case *record.Retry:
 		text += " " + x.ID
-	case *scheduler.PurgeTask:
+	case *record.PurgeTask:
 		text += " " + x.ID
-	case *scheduler.WorkerSlots:
+	case *record.WorkerSlots:
 		text += fmt.Sprintf(" %s/%d: %d", x.Worker, x.Incarnation, x.Slots)
-	case *scheduler.DrainWorker:
+	case *record.DrainWorker:
 		text += fmt.Sprintf(" %s: %v", x.Worker, x.Drain)
-	case *scheduler.Replace:
+	case *record.Replace:
 		text += fmt.Sprintf(" %s of %s, round %d", x.Task, x.Job, x.Round)
-	case *scheduler.SetQueue:
+	case *record.SetQueue:
 		text += " " + x.Name
-	case *scheduler.RaiseLevel:
+	case *record.RaiseLevel:
 		text += fmt.Sprint(" ", x.Level)
-	case *scheduler.OpenStep:
+	case *record.OpenStep:
 		text += fmt.Sprintf(" %s in %v, %d rounds, resume %t", x.ID, x.Group, x.Rounds, x.Resume)
-	case *scheduler.ChangeStep:
+	case *record.ChangeStep:
 		text += fmt.Sprintf(" %s: %d", x.ID, x.Change)
-	case *scheduler.SetShift:
+	case *record.SetShift:
 		text += fmt.Sprint(" ", time.Duration(x.Shift))
 	}
 	return text + ": " + strings.TrimSpace(r.Code.String()+" "+r.Detail)
@@ -354,7 +355,7 @@ type priorState struct {
 	outdated  bool   // the command has read a namespace that has changed since
 }
 
-func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
+func (c *checker) priorState(cmd record.Command) (b priorState) {
 	b.percent = percentOf(c.state.Memory())
 	hold := func(worker string) {
 		b.losses, b.followers = map[string]uint32{}, map[string]bool{}
@@ -369,53 +370,53 @@ func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
 		}
 	}
 	switch x := cmd.(type) {
-	case *scheduler.WorkerLost:
+	case *record.WorkerLost:
 		hold(x.Worker)
-	case *scheduler.WorkerSilent:
+	case *record.WorkerSilent:
 		hold(x.Worker)
-	case *scheduler.WorkerUp:
+	case *record.WorkerUp:
 		hold(x.Worker)
-	case *scheduler.OrderWorker:
+	case *record.OrderWorker:
 		hold(x.Worker)
-	case *scheduler.Complete:
+	case *record.Complete:
 		k := c.tasks[x.Task]
 		if t := c.state.Task(x.Task); t != nil {
 			b.failed = t.Failures
 		}
 		b.valid = k != nil && k.has(attemptID{x.Worker, x.Incarnation, x.Task, x.Attempt}) &&
 			c.workers[x.Worker] == x.Incarnation && (k.home() == "" || k.epoch == x.Epoch && c.version(k.namespace) == x.BaseVersion)
-		b.outdated = x.Access != nil && slices.ContainsFunc(x.Access.Reads, func(r scheduler.Stamp) bool { return r != c.state.Stamp(r.Namespace) })
+		b.outdated = x.Access != nil && slices.ContainsFunc(x.Access.Reads, func(r record.Stamp) bool { return r != c.state.Stamp(r.Namespace) })
 		b.outdated = b.outdated && !(b.valid && k.inAdvance) // see checkAdvanceReport
 	}
 	return b
 }
 
 // checkStep checks the result of a command.
-func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorState) {
-	ok := r.Code == scheduler.OK
+func (c *checker) checkStep(cmd record.Command, r record.Result, b priorState) {
+	ok := r.Code == record.OK
 	switch x := cmd.(type) {
-	case *scheduler.Submit:
+	case *record.Submit:
 		c.checkAdmission(x, r, b.percent)
 		if ok {
 			c.addSubmitted(x)
 		}
 		c.checkUnique(x, r)
-	case *scheduler.SetQueue:
+	case *record.SetQueue:
 		if ok {
 			c.queues.set(x)
 		}
-	case *scheduler.Complete:
+	case *record.Complete:
 		c.checkReport(x, ok, b)
-	case *scheduler.WorkerUp:
+	case *record.WorkerUp:
 		c.checkReturn(x, r)
 		if ok {
 			c.followCommand(cmd, b)
 		}
-	case *scheduler.Retry:
+	case *record.Retry:
 		if ok && c.state.Task(x.ID) != nil { // a task that has failed in a stretch is only removed
 			c.taskRetried(x.ID)
 		}
-	case *scheduler.Return:
+	case *record.Return:
 		for _, a := range x.Attempts {
 			if k := c.tasks[a.Task]; ok && k != nil && k.has(attemptID{x.Worker, x.Incarnation, a.Task, a.Number}) {
 				k.endAttempt(a.Number)
@@ -430,7 +431,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 }
 
 // checkReport checks the result of a report. ok means that farm has accepted it.
-func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
+func (c *checker) checkReport(x *record.Complete, ok bool, b priorState) {
 	if ok && b.valid {
 		if k := c.tasks[x.Task]; k.second != nil && c.followRace(k, x, b) {
 			return
@@ -448,34 +449,34 @@ func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
 		c.w.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s", x.Task, x.Attempt, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion, c.describeCurrent(x.Task))
 	} else if k := c.tasks[x.Task]; k.work.shares() && !slices.Contains(mishaps, x.Status) {
 		c.followSharedReport(k, x, b)
-	} else if x.Status == scheduler.Success {
+	} else if x.Status == record.Success {
 		c.addChildren(c.tasks[x.Task])
 		c.followBatch(k, x)
-	} else if x.Status == scheduler.Failure {
+	} else if x.Status == record.Failure {
 		c.addFailure(c.tasks[x.Task])
-	} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {
+	} else if x.Status == record.Snoozed && c.state.Task(x.Task).State == record.Queued {
 		c.checkSnooze(c.tasks[x.Task], x.Wait, b.failed)
 	}
 }
 
 // followCommand updates the checker after an accepted command about workers, tasks, jobs or schedules.
-func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
+func (c *checker) followCommand(cmd record.Command, b priorState) {
 	switch x := cmd.(type) {
-	case *scheduler.FireSchedule:
+	case *record.FireSchedule:
 		c.addScheduled(x)
-	case *scheduler.WorkerSlots, *scheduler.WorkerOffers, *scheduler.DrainWorker:
+	case *record.WorkerSlots, *record.WorkerOffers, *record.DrainWorker:
 		c.updateWorker(cmd)
-	case *scheduler.WorkerLost:
+	case *record.WorkerLost:
 		delete(c.workers, x.Worker)
 		delete(c.waits.silent, x.Worker)
 		c.checkLosses(b, x.Guess, "worker "+x.Worker+" was lost")
-	case *scheduler.WorkerSilent:
+	case *record.WorkerSilent:
 		c.followSilence(x, b)
-	case *scheduler.WorkerHeard:
+	case *record.WorkerHeard:
 		c.followReturn(x)
-	case *scheduler.OrderWorker:
+	case *record.OrderWorker:
 		c.followOrder(x, b)
-	case *scheduler.WorkerUp:
+	case *record.WorkerUp:
 		if c.workers[x.Worker] == x.Incarnation { // it has only returned with lost attempts
 			c.endSilence(x.Worker)
 			return
@@ -485,21 +486,21 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
 		c.updateWorker(cmd)
 		c.checkLosses(b, true, "worker "+x.Worker+" started again")
-	case *scheduler.OpenJob:
+	case *record.OpenJob:
 		c.jobs[x.ID] = &expectedJob{fold: x.Fold, owed: map[string]bool{}, folded: map[string]bool{}}
-	case *scheduler.LimitJob:
+	case *record.LimitJob:
 		c.jobs[x.ID].most = x.Concurrency
-	case *scheduler.SpeculateJob:
+	case *record.SpeculateJob:
 		c.jobs[x.ID].speculation = x.Mode
-	case *scheduler.LimitFailures:
+	case *record.LimitFailures:
 		c.jobs[x.ID].stopAfter = int(x.StopAfter)
-	case *scheduler.Cancel:
+	case *record.Cancel:
 		c.tasks[x.ID].givenUp = true
-	case *scheduler.SealJob:
+	case *record.SealJob:
 		c.jobs[x.ID].sealed = true
-	case *scheduler.CancelJob:
+	case *record.CancelJob:
 		c.jobs[x.ID].sealed, c.jobs[x.ID].cancelled = true, true
-	case *scheduler.Replace:
+	case *record.Replace:
 		c.addReplacements(x)
 	}
 }
@@ -522,7 +523,7 @@ func (c *checker) checkSuspects(worker string) {
 		if suspect != "" {
 			c.w.fail("blame", "worker %s received task %s, although task %s must run alone there", worker, t.ID, suspect)
 		}
-		if t.Losses >= scheduler.SuspectLosses {
+		if t.Losses >= record.SuspectLosses {
 			suspect = t.ID
 		}
 	}
@@ -554,15 +555,15 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 			if c.started[*a] {
 				started++
 			}
-			if now > scheduler.SuspectLosses {
+			if now > record.SuspectLosses {
 				suspects++
 			}
 		}
-		if t != nil && now > scheduler.MaxLosses && t.State != scheduler.Failed && t.State != scheduler.Cancelled {
+		if t != nil && now > record.MaxLosses && t.State != record.Failed && t.State != record.Cancelled {
 			c.w.fail("blame", "task %s lost %d workers and is still %s", a.task, now, t.State)
 		}
 		if k := c.tasks[a.task]; k.second != nil {
-			if now != b.losses[a.task] || t.State != scheduler.Running || t.Attempt == a.number {
+			if now != b.losses[a.task] || t.State != record.Running || t.Attempt == a.number {
 				c.w.fail("second", "%s: task %s has another attempt, but is %s with %d losses", what, a.task, t.State, now)
 			}
 			k.endAttempt(a.number)
@@ -581,11 +582,11 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 	}
 }
 
-func (c *checker) addSubmitted(x *scheduler.Submit) {
+func (c *checker) addSubmitted(x *record.Submit) {
 	if c.tasks[x.ID] != nil {
 		c.w.fail("durable", "farm accepted task %s again", x.ID)
 	}
-	k := &expectedTask{id: x.ID, namespace: x.Namespace, kind: x.Kind, body: x.Body, job: x.Job, work: readWork(x.Body), queue: scheduler.DefaultQueue}
+	k := &expectedTask{id: x.ID, namespace: x.Namespace, kind: x.Kind, body: x.Body, job: x.Job, work: readWork(x.Body), queue: record.DefaultQueue}
 	if o := x.Options; o != nil {
 		k.queue, k.key, k.needs, k.unique = cmp.Or(o.Queue, k.queue), o.Key, o.Needs, o.Unique
 		if o.Requires != nil {
@@ -630,12 +631,12 @@ func (c *checker) addChildren(k *expectedTask) {
 			continue
 		}
 		c.w.stats.Spawned++
-		n := &expectedTask{id: x.id, namespace: x.namespace, kind: scheduler.Run, job: x.job, work: x.work, queue: cmp.Or(x.queue, scheduler.DefaultQueue), key: x.key}
+		n := &expectedTask{id: x.id, namespace: x.namespace, kind: record.Run, job: x.job, work: x.work, queue: cmp.Or(x.queue, record.DefaultQueue), key: x.key}
 		n.awaited = k.awaited && x.job != ""
 		n.isRelied = x.delay == 0
 		ready := true
 		if x.after != "" {
-			ready = c.addTiming(n, &scheduler.Submit{Options: &scheduler.TaskOptions{Timing: scheduler.Timing{After: []string{x.after}, AfterWhen: x.when}}})
+			ready = c.addTiming(n, &record.Submit{Options: &record.TaskOptions{Timing: record.Timing{After: []string{x.after}, AfterWhen: x.when}}})
 		}
 		if x.delay > 0 {
 			n.due = c.clock + int64(x.delay)
@@ -666,38 +667,38 @@ func (c *checker) addTask(k *expectedTask) {
 }
 
 // followEffects updates the checker with the effects of a step.
-func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effects []scheduler.Effect) {
+func (c *checker) followEffects(cmd record.Command, r record.Result, effects []record.Effect) {
 	c.findStretchedTasks(effects)
 	c.checkRevoked(effects)
 	c.findStepTasks()
 	stale := false
-	if _, complete := cmd.(*scheduler.Complete); complete {
-		stale = r.Code != scheduler.OK
+	if _, complete := cmd.(*record.Complete); complete {
+		stale = r.Code != record.OK
 	}
 	for i := range effects {
 		e := &effects[i]
 		c.effects = appendEffect(c.effects, e)
 		switch e.Kind {
-		case scheduler.Assigned:
-			_, speculates := cmd.(*scheduler.Speculate)
+		case record.Assigned:
+			_, speculates := cmd.(*record.Speculate)
 			if k := c.tasks[e.Task.ID]; speculates && k != nil && k.current != nil {
 				c.checkSecondStart(k, e)
 			} else {
 				c.checkAssignment(e)
 			}
-		case scheduler.Resumed:
+		case record.Resumed:
 			c.checkResumed(e)
-		case scheduler.Revoked, scheduler.ReportAccepted:
+		case record.Revoked, record.ReportAccepted:
 			c.tasks[e.Task.ID].endAttempt(e.Attempt)
-			if stale && e.Kind == scheduler.ReportAccepted {
+			if stale && e.Kind == record.ReportAccepted {
 				c.w.fail("fence", "farm confirmed a refused report of task %s", e.Task.ID)
 			}
-		case scheduler.TaskEnded:
+		case record.TaskEnded:
 			c.taskEnded(e.Task)
 			if k := c.tasks[e.Task.ID]; k.step != nil && k.endedBadly() { // an unfinished resumption can reach it at once
 				c.followResumption(k)
 			}
-		case scheduler.JobEnded:
+		case record.JobEnded:
 			c.jobEnded(e.Job)
 		}
 	}
@@ -712,13 +713,13 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 }
 
 // checkDuplicate checks that the task named by a duplicate submission exists.
-func (c *checker) checkDuplicate(cmd scheduler.Command, r scheduler.Result) {
-	if x, ok := cmd.(*scheduler.Submit); ok && r.Code == scheduler.Duplicate && c.tasks[cmp.Or(r.Detail, x.ID)] == nil {
+func (c *checker) checkDuplicate(cmd record.Command, r record.Result) {
+	if x, ok := cmd.(*record.Submit); ok && r.Code == record.Duplicate && c.tasks[cmp.Or(r.Detail, x.ID)] == nil {
 		c.w.fail("durable", "farm refused task %s as a duplicate of an unknown task", x.ID)
 	}
 }
 
-func (c *checker) checkAssignment(e *scheduler.Effect) {
+func (c *checker) checkAssignment(e *record.Effect) {
 	k := c.tasks[e.Task.ID]
 	switch {
 	case k == nil:
@@ -784,18 +785,18 @@ func (c *checker) checkBusySlots() {
 }
 
 // taskEnded checks a task that became final.
-func (c *checker) taskEnded(t *scheduler.TaskRecord) {
+func (c *checker) taskEnded(t *record.Task) {
 	k := c.tasks[t.ID]
 	switch {
 	case k == nil:
 		c.w.fail("durable", "the unknown task %s ended", t.ID)
 	case k.final != 0:
 		c.w.fail("once", "task %s ended as %s after it had ended as %s", t.ID, t.State, k.final)
-	case t.State == scheduler.Failed && t.Losses <= scheduler.MaxLosses && t.Failures == 0 && !c.endedByScheduler(k, t):
+	case t.State == record.Failed && t.Losses <= record.MaxLosses && t.Failures == 0 && !c.endedByScheduler(k, t):
 		c.w.fail("blame", "task %s failed without a failed attempt and after only %d lost workers: %q", t.ID, t.Losses, t.Causes)
-	case k.second != nil || (t.State == scheduler.Succeeded && k.current != nil):
+	case k.second != nil || (t.State == record.Succeeded && k.current != nil):
 		c.w.fail("second", "task %s has ended, but its attempt %d was not stopped", t.ID, k.current.number)
-	case t.State == scheduler.Succeeded && c.clock < k.due:
+	case t.State == record.Succeeded && c.clock < k.due:
 		c.w.fail("delay", "task %s ended before its time", t.ID)
 	}
 	k.final, k.current, k.result, k.blocked = t.State, nil, resultText(t), false
@@ -810,7 +811,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 		j.countFailure(k)
 	}
 	switch {
-	case j == nil || j.fold == "" || t.State != scheduler.Succeeded:
+	case j == nil || j.fold == "" || t.State != record.Succeeded:
 	case k.fold != "" && j.folded[k.fold]:
 		c.w.fail("once", "the result of task %s was folded again, by task %s", k.fold, k.id)
 	case k.fold != "":
@@ -824,7 +825,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 }
 
 // followEnd updates the namespaces, the object and the step of a task that became final.
-func (c *checker) followEnd(k *expectedTask, t *scheduler.TaskRecord) {
+func (c *checker) followEnd(k *expectedTask, t *record.Task) {
 	c.followCut(k, t)
 	if k.step.isStretched() { // see checkStretchedLoop
 		return
@@ -832,7 +833,7 @@ func (c *checker) followEnd(k *expectedTask, t *scheduler.TaskRecord) {
 	switch {
 	case c.undoes[k.id] != nil:
 		c.restoreEnded(k)
-	case t.State == scheduler.Succeeded:
+	case t.State == record.Succeeded:
 		c.applySuccess(k)
 		c.followObjectChange(k, t)
 	}
@@ -847,7 +848,7 @@ func (c *checker) followEnd(k *expectedTask, t *scheduler.TaskRecord) {
 // addFold adds the task that folds the result of k.
 func (c *checker) addFold(j *expectedJob, k *expectedTask) {
 	c.lastPosition++
-	f := &expectedTask{id: k.id + "/fold", namespace: j.fold, kind: scheduler.Run, work: work{op: opAppend}, job: k.job, fold: k.id, position: c.lastPosition, queue: scheduler.DefaultQueue}
+	f := &expectedTask{id: k.id + "/fold", namespace: j.fold, kind: record.Run, work: work{op: opAppend}, job: k.job, fold: k.id, position: c.lastPosition, queue: record.DefaultQueue}
 	if c.state.Task(f.id) == nil {
 		c.w.fail("job", "task %s of job %s succeeded, but its fold does not exist", k.id, k.job)
 	}
@@ -856,22 +857,22 @@ func (c *checker) addFold(j *expectedJob, k *expectedTask) {
 }
 
 // addReplacements adds the tasks that a retry of a job creates in place of another task.
-func (c *checker) addReplacements(x *scheduler.Replace) {
+func (c *checker) addReplacements(x *record.Replace) {
 	j, k := c.jobs[x.Job], c.tasks[x.Task]
-	if k == nil || k.final == 0 || k.final == scheduler.Succeeded && !j.owed[k.id] {
+	if k == nil || k.final == 0 || k.final == record.Succeeded && !j.owed[k.id] {
 		c.w.fail("job", "a retry replaced task %s, which had not failed", x.Task)
 	}
 	if x.Round != j.round {
 		j.round, j.cancelled, j.failed = x.Round, false, nil
 	}
 	j.ended = false
-	k.replaced = k.final == scheduler.Failed
+	k.replaced = k.final == record.Failed
 	for _, it := range x.Items {
 		c.lastPosition++
-		c.addTask(&expectedTask{id: it.ID, namespace: k.namespace, kind: scheduler.Run, body: it.Body, job: k.job, fold: k.fold, work: readWork(it.Body), position: c.lastPosition, queue: k.queue, key: k.key})
+		c.addTask(&expectedTask{id: it.ID, namespace: k.namespace, kind: record.Run, body: it.Body, job: k.job, fold: k.fold, work: readWork(it.Body), position: c.lastPosition, queue: k.queue, key: k.key})
 		c.tasks[it.ID].awaited = k.awaited
 	}
-	if k.fold == "" && k.final != scheduler.Succeeded {
+	if k.fold == "" && k.final != record.Succeeded {
 		j.tasks = slices.DeleteFunc(j.tasks, func(id string) bool { return id == k.id })
 	}
 	if j.owed[k.id] {
@@ -880,7 +881,7 @@ func (c *checker) addReplacements(x *scheduler.Replace) {
 	}
 }
 
-func resultText(t *scheduler.TaskRecord) string {
+func resultText(t *record.Task) string {
 	return fmt.Sprintf("%s %q %q %d", t.State, resultOf(t), t.Causes, t.Finished)
 }
 
@@ -911,15 +912,15 @@ func (c *checker) applySuccess(k *expectedTask) {
 	version, money := d.version(), moneyIn(d.items)
 	kind, before := k.kind, d.items
 	if k.work.op == opClose {
-		kind = scheduler.Drop
+		kind = record.Drop
 	}
 	switch kind {
-	case scheduler.Drop:
+	case record.Drop:
 		c.namespaces[k.namespace] = &expectedNamespace{lastPosition: d.lastPosition}
-	case scheduler.Patch:
-		p, _ := scheduler.DecodeDelta(k.body)
+	case record.Patch:
+		p, _ := record.DecodeDelta(k.body)
 		d.apply(&p)
-	case scheduler.Restore:
+	case record.Restore:
 		v := wire.NewReader(k.body).Uint()
 		if v == 0 || v > d.version() {
 			c.w.fail("space", "namespace %s with version %d was restored to the unknown version %d", k.namespace, d.version(), v)
@@ -928,7 +929,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 			d.items = old
 			d.versions = append(d.versions, old)
 		}
-	case scheduler.Fork:
+	case record.Fork:
 		d.items = c.namespace(wire.NewReader(k.body).String()).items
 		d.versions = append(d.versions, d.items)
 	default:
@@ -964,7 +965,7 @@ func namespaceItems(s *scheduler.State, space string) map[string]string {
 	return are
 }
 
-func (c *checker) jobEnded(x *scheduler.Job) {
+func (c *checker) jobEnded(x *record.Job) {
 	j := c.jobs[x.ID]
 	if j != nil {
 		c.checkStop(j, x)
@@ -987,10 +988,10 @@ func (c *checker) jobEnded(x *scheduler.Job) {
 // ---- answers to clients ----
 
 // checkAnswer checks an answer that a client received.
-func (c *checker) checkAnswer(cmd scheduler.Command, r scheduler.Result) {
+func (c *checker) checkAnswer(cmd record.Command, r record.Result) {
 	cmd, _ = withoutToken(cmd)
-	x, ok := cmd.(*scheduler.Submit)
-	if !ok || r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
+	x, ok := cmd.(*record.Submit)
+	if !ok || r.Code != record.OK && r.Code != record.Duplicate {
 		return
 	}
 	isUndone := x.Step != "" && c.steps[x.Step].undone
@@ -1009,7 +1010,7 @@ func (c *checker) outcome(id string) (result string, lives int) {
 }
 
 // finalState returns the final state of a task, or 0.
-func (c *checker) finalState(id string) scheduler.TaskState {
+func (c *checker) finalState(id string) record.TaskState {
 	if k := c.tasks[id]; k != nil {
 		return k.final
 	}
@@ -1018,7 +1019,7 @@ func (c *checker) finalState(id string) scheduler.TaskState {
 
 // checkRead checks a task that a client read. final and lives are the results of checker.outcome
 // when the client sent its call.
-func (c *checker) checkRead(id string, t *scheduler.TaskRecord, final string, lives int) {
+func (c *checker) checkRead(id string, t *record.Task, final string, lives int) {
 	switch {
 	case final != "" && c.tasks[id].retries != lives: // the task was retried meanwhile
 	case t == nil && final != "":
@@ -1061,7 +1062,7 @@ func (c *checker) cleanUp() {
 	c.w.after(time.Second, c.cleanUp)
 	for _, id := range slices.Sorted(maps.Keys(c.jobs)) {
 		if !c.jobs[id].sealed {
-			c.w.callFarm("cancel job "+id, func() scheduler.Command { return &scheduler.CancelJob{ID: id} })
+			c.w.callFarm("cancel job "+id, func() record.Command { return &record.CancelJob{ID: id} })
 		}
 	}
 	c.resumeQueues()
@@ -1076,7 +1077,7 @@ func (c *checker) cleanUp() {
 			if x := c.w.calls[name]; x != nil && x.answered {
 				delete(c.w.calls, name) // so that this is a new call
 			}
-			c.w.callFarm(name, func() scheduler.Command { return drainCommand(w.ID, false) })
+			c.w.callFarm(name, func() record.Command { return drainCommand(w.ID, false) })
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/internal/leases"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The attempts of some tasks load their checkpoint, and then save new ones until they end. Each checkpoint
@@ -112,13 +113,13 @@ func (n *node) handleCheckpoints(l *link, requests []*api.CheckpointRequest) {
 	}
 	for _, q := range requests {
 		var reply *api.CheckpointReply
-		var c *scheduler.SaveCheckpoint
+		var c *record.SaveCheckpoint
 		n.machine.View(func(s *scheduler.State) { reply, c = l.session.Checkpoint(s, q, n.logTime()) })
 		if c == nil {
 			answer(reply)
 			continue
 		}
-		n.propose(c, func(r scheduler.Result, err error) {
+		n.propose(c, func(r record.Result, err error) {
 			if err == nil {
 				answer(leases.CheckpointReply(q.Number, r))
 			} else if !l.ended {
@@ -130,8 +131,8 @@ func (n *node) handleCheckpoints(l *link, requests []*api.CheckpointRequest) {
 
 // expectedCheckpoints has the checkpoints according to the log.
 type expectedCheckpoints struct {
-	newest    map[string]*scheduler.SaveCheckpoint // by task
-	committed map[string]bool                      // data of all that were accepted
+	newest    map[string]*record.SaveCheckpoint // by task
+	committed map[string]bool                   // data of all that were accepted
 	// Progress is the number of saves that lead to a state. An attempt starts with the progress of the stored checkpoint.
 	stored  map[string]int // by task
 	reached map[attemptID]int
@@ -139,11 +140,11 @@ type expectedCheckpoints struct {
 }
 
 func newExpectedCheckpoints() expectedCheckpoints {
-	return expectedCheckpoints{map[string]*scheduler.SaveCheckpoint{}, map[string]bool{}, map[string]int{}, map[attemptID]int{}, map[attemptID]uint64{}}
+	return expectedCheckpoints{map[string]*record.SaveCheckpoint{}, map[string]bool{}, map[string]int{}, map[attemptID]int{}, map[attemptID]uint64{}}
 }
 
 // follow records an accepted save of one of the attempts of a task. The checkpoint with the greatest progress must stay.
-func (e *expectedCheckpoints) follow(k *expectedTask, saver attemptID, x *scheduler.SaveCheckpoint) {
+func (e *expectedCheckpoints) follow(k *expectedTask, saver attemptID, x *record.SaveCheckpoint) {
 	for _, a := range k.attempts() {
 		if _, known := e.reached[*a]; !known {
 			e.reached[*a] = e.stored[k.id]
@@ -162,9 +163,9 @@ func (c *checker) isCurrent(a attemptID) bool {
 }
 
 // followCheckpoint checks an accepted command that stores or removes a checkpoint.
-func (c *checker) followCheckpoint(cmd scheduler.Command) {
+func (c *checker) followCheckpoint(cmd record.Command) {
 	switch x := cmd.(type) {
-	case *scheduler.SaveCheckpoint:
+	case *record.SaveCheckpoint:
 		k, saver := c.tasks[x.Task], attemptID{x.Worker, x.Incarnation, x.Task, x.Attempt}
 		if !c.isCurrent(saver) || (k.home() != "" && c.version(k.namespace) != x.BaseVersion) {
 			c.w.fail("progress", "farm accepted a checkpoint of task %s attempt %d with base %d; the current attempt is %s", x.Task, x.Attempt, x.BaseVersion, c.describeCurrent(x.Task))
@@ -173,9 +174,9 @@ func (c *checker) followCheckpoint(cmd scheduler.Command) {
 			c.w.fail("progress", "farm accepted the checkpoint %q after the newer one with the number %d", x.Data, last)
 		}
 		c.checkpoints.follow(k, saver, x)
-	case *scheduler.Replace:
+	case *record.Replace:
 		if old := c.checkpoints.newest[x.Task]; old != nil && len(x.Checkpoints) > 0 {
-			c.checkpoints.newest[x.Items[0].ID] = &scheduler.SaveCheckpoint{Data: old.Data}
+			c.checkpoints.newest[x.Items[0].ID] = &record.SaveCheckpoint{Data: old.Data}
 		}
 		if t := c.state.Task(x.Task); x.Last && t != nil && t.State.Final() {
 			delete(c.checkpoints.newest, x.Task)
@@ -187,7 +188,7 @@ func (c *checker) followCheckpoint(cmd scheduler.Command) {
 func (c *checker) checkCheckpoints() {
 	for _, id := range slices.Sorted(maps.Keys(c.checkpoints.newest)) {
 		want := c.checkpoints.newest[id].Data
-		if c.tasks[id].final == scheduler.Succeeded || c.state.Task(id) == nil {
+		if c.tasks[id].final == record.Succeeded || c.state.Task(id) == nil {
 			delete(c.checkpoints.newest, id)
 			want = nil
 		}

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // clientCall is a call that a client repeats until it gets an answer.
 type clientCall struct {
 	name     string
-	make     func() scheduler.Command
-	cmd      scheduler.Command
+	make     func() record.Command
+	cmd      record.Command
 	tries    int
 	answered bool
 }
@@ -29,13 +30,13 @@ func (w *world) inject(e *Event) {
 	}
 	switch e.Do {
 	case doSubmit:
-		if strings.Contains(e.ID, "/") || !scheduler.ValidName(e.ID) {
+		if strings.Contains(e.ID, "/") || !record.ValidName(e.ID) {
 			return
 		}
 		if e.Priority > 0 {
 			w.finishedRounds.followUrgentTask()
 		}
-		w.callFarm("submit "+e.ID, func() scheduler.Command {
+		w.callFarm("submit "+e.ID, func() record.Command {
 			if e.Op == opCommit {
 				return w.commitCommand(e)
 			}
@@ -52,47 +53,47 @@ func (w *world) inject(e *Event) {
 	case doStage, doRetryJob, doRemoveJob, doBreak, doLeap:
 		w.injectForPipelines(e)
 	case doSchedule:
-		w.callFarm("schedule "+e.ID, func() scheduler.Command {
+		w.callFarm("schedule "+e.ID, func() record.Command {
 			next := (w.checker.state.Today()/everyTick + 1) * everyTick
-			return &scheduler.PutSchedule{Name: e.ID, Spec: "x", CatchUp: scheduler.CatchUpNone, Next: next,
-				Task: &scheduler.Submit{Namespace: e.NS, Kind: scheduler.Run, Body: work{op: opAppend}.body()}}
+			return &record.PutSchedule{Name: e.ID, Spec: "x", CatchUp: record.CatchUpNone, Next: next,
+				Task: &record.Submit{Namespace: e.NS, Kind: record.Run, Body: work{op: opAppend}.body()}}
 		})
 	case doCancel:
-		w.callFarm("cancel "+e.ID, func() scheduler.Command { return &scheduler.Cancel{ID: e.ID} })
+		w.callFarm("cancel "+e.ID, func() record.Command { return &record.Cancel{ID: e.ID} })
 	case doOpenJob:
-		w.callFarm("open "+e.ID, func() scheduler.Command { return &scheduler.OpenJob{ID: e.ID, Fold: e.NS} })
+		w.callFarm("open "+e.ID, func() record.Command { return &record.OpenJob{ID: e.ID, Fold: e.NS} })
 	case doSealJob:
 		w.callFarm("seal "+e.ID, e.sealCommand)
 	case doCancelJob:
-		w.callFarm("cancel job "+e.ID, func() scheduler.Command { return &scheduler.CancelJob{ID: e.ID} })
+		w.callFarm("cancel job "+e.ID, func() record.Command { return &record.CancelJob{ID: e.ID} })
 	case doLimitJob:
-		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command {
-			return &scheduler.LimitJob{ID: e.ID, Concurrency: uint32(max(e.N, 0))}
+		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() record.Command {
+			return &record.LimitJob{ID: e.ID, Concurrency: uint32(max(e.N, 0))}
 		})
 	case doSpeculate:
-		w.callFarm(fmt.Sprint("speculate ", e.ID, " ", e.N), func() scheduler.Command {
-			return &scheduler.SpeculateJob{ID: e.ID, Mode: scheduler.SpeculationMode(e.N)}
+		w.callFarm(fmt.Sprint("speculate ", e.ID, " ", e.N), func() record.Command {
+			return &record.SpeculateJob{ID: e.ID, Mode: record.SpeculationMode(e.N)}
 		})
 	case doLimitFailures:
-		w.callFarm("limit failures "+e.ID, func() scheduler.Command { return &scheduler.LimitFailures{ID: e.ID, StopAfter: uint32(max(e.N, 0))} })
+		w.callFarm("limit failures "+e.ID, func() record.Command { return &record.LimitFailures{ID: e.ID, StopAfter: uint32(max(e.N, 0))} })
 	case doRetry:
-		w.callFarm(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg)) })
+		w.callFarm(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() record.Command { return e.retryCommand(w.checker.finalState(e.Arg)) })
 	case doQueue:
-		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command { return e.queueCommand() })
+		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() record.Command { return e.queueCommand() })
 	case doAgain:
-		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command {
-			return &scheduler.Retry{ID: e.ID, Request: fmt.Sprint(e.At)}
+		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() record.Command {
+			return &record.Retry{ID: e.ID, Request: fmt.Sprint(e.At)}
 		})
 	case doRaise:
-		w.callFarm("raise", func() scheduler.Command { return &scheduler.RaiseLevel{Level: scheduler.NewestLevel} })
+		w.callFarm("raise", func() record.Command { return &record.RaiseLevel{Level: record.NewestLevel} })
 	case doRead:
 		w.read(e.ID, 0)
 	case doDrain:
-		w.callFarm("drain "+e.Who, func() scheduler.Command { return drainCommand(e.Who, true) })
+		w.callFarm("drain "+e.Who, func() record.Command { return drainCommand(e.Who, true) })
 	case doUse:
-		w.callFarm("use "+e.Who, func() scheduler.Command { return drainCommand(e.Who, false) })
+		w.callFarm("use "+e.Who, func() record.Command { return drainCommand(e.Who, false) })
 	case doStop:
-		w.callFarm("stop "+e.Who, func() scheduler.Command { return &scheduler.OrderWorker{Worker: e.Who, Order: scheduler.OrderStop} })
+		w.callFarm("stop "+e.Who, func() record.Command { return &record.OrderWorker{Worker: e.Who, Order: record.OrderStop} })
 	case doDepose:
 		if n := w.leader; n != nil && w.plan.hasOnlyPlannedEnds() {
 			w.withoutSprints(n, w.now+handOverTime, func() { w.deposeNow(n) })
@@ -104,7 +105,7 @@ func (w *world) inject(e *Event) {
 	case doFail:
 		w.failure = plannedFailure{event: e}
 	case doRevoke:
-		w.send(&scheduler.RemoveToken{ID: ownerID()})
+		w.send(&record.RemoveToken{ID: ownerID()})
 	default:
 		if k := w.worker(e.Who); k != nil {
 			k.injectFault(e)
@@ -206,7 +207,7 @@ func (n *node) isolate(d time.Duration) {
 
 // callFarm sends a command from a client until it gets an answer. A second call with the
 // same name sends the same command again.
-func (w *world) callFarm(name string, command func() scheduler.Command) {
+func (w *world) callFarm(name string, command func() record.Command) {
 	c := w.calls[name]
 	if c == nil {
 		c = &clientCall{name: name, make: command}
@@ -239,7 +240,7 @@ func (w *world) try(c *clientCall) {
 		return
 	}
 	propose := func() {
-		n.propose(c.cmd, func(r scheduler.Result, err error) {
+		n.propose(c.cmd, func(r record.Result, err error) {
 			if err == nil && !w.messageLost() {
 				w.after(w.randomDuration(w.rnd, 100*time.Microsecond, 5*time.Millisecond), func() { w.answer(c, r) })
 			}
@@ -255,12 +256,12 @@ func (w *world) try(c *clientCall) {
 // messageLost reports whether the next message between a client and a node is lost.
 func (w *world) messageLost() bool { return !w.plan.Calm && !w.healthy && w.rnd.IntN(12) == 0 }
 
-func (w *world) answer(c *clientCall, r scheduler.Result) {
+func (w *world) answer(c *clientCall, r record.Result) {
 	if !c.answered {
 		c.answered = true
 		w.openCalls--
 		w.record("%s: %s", c.name, r.Code)
-		if w.operator != nil && r.Code != scheduler.OK {
+		if w.operator != nil && r.Code != record.OK {
 			w.operator.readRefusal(c.cmd, r.Detail)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file checks deployments: their versions, the code that runs each call, and their slots.
@@ -21,9 +22,9 @@ type expectedDeployments map[string][]*expectedVersion
 
 // expectedVersion is one version of one pattern.
 type expectedVersion struct {
-	scheduler.Deployment // as in its command, but with its number and the present pattern
-	command              *scheduler.Deploy
-	pool                 *expectedPool
+	record.Deployment // as in its command, but with its number and the present pattern
+	command           *record.Deploy
+	pool              *expectedPool
 }
 
 // expectedPool has the slots that the versions from one command share if they have equally many.
@@ -37,7 +38,7 @@ func covers(pattern, name string) bool {
 	return strings.HasPrefix(name, strings.TrimSuffix(pattern, "*"))
 }
 
-func programOf(d *scheduler.Deployment) chunk.Hash { return d.Attached.Program[0].Content.Chunks[0] }
+func programOf(d *record.Deployment) chunk.Hash { return d.Attached.Program[0].Content.Chunks[0] }
 
 // of returns the present version for a namespace, or nil.
 func (e expectedDeployments) of(namespace string) *expectedVersion {
@@ -50,7 +51,7 @@ func (e expectedDeployments) of(namespace string) *expectedVersion {
 }
 
 // previous returns the versions that a rollback of a pattern deploys.
-func (e expectedDeployments) previous(pattern string) (list []scheduler.Deployment) {
+func (e expectedDeployments) previous(pattern string) (list []record.Deployment) {
 	if e[pattern] == nil {
 		return nil
 	}
@@ -63,9 +64,9 @@ func (e expectedDeployments) previous(pattern string) (list []scheduler.Deployme
 }
 
 // followDeploy follows an accepted Deploy.
-func (c *checker) followDeploy(x *scheduler.Deploy) {
+func (c *checker) followDeploy(x *record.Deploy) {
 	c.w.stats.deployed++
-	parts, newest := append([]scheduler.Deploy{*x}, x.Others...), uint64(0)
+	parts, newest := append([]record.Deploy{*x}, x.Others...), uint64(0)
 	for i := range parts {
 		pattern := parts[i].Deployment.Pattern
 		for _, v := range c.deployments[parts[i].Widens] {
@@ -110,7 +111,7 @@ func (c *checker) compareDeployments(s *scheduler.State) {
 	if got := len(s.Deployments()); got != len(c.deployments) {
 		c.w.fail("version", "there are %d deployments, want %d", got, len(c.deployments))
 	}
-	isSame := func(d *scheduler.Deployment, v *expectedVersion) bool {
+	isSame := func(d *record.Deployment, v *expectedVersion) bool {
 		hasProgram := programOf(d) == programOf(&v.Deployment) && s.Part(programOf(d)) != nil
 		return hasProgram && d.Version == v.Version && d.Type == v.Type && d.Slots == v.Slots
 	}
@@ -198,7 +199,7 @@ func (c *checker) checkFreeSlots() {
 	if c.hasPendingChanges() {
 		return
 	}
-	hasLostWorkers := func(t *scheduler.TaskRecord) bool { return t.Losses > 0 } // it may run alone
+	hasLostWorkers := func(t *record.Task) bool { return t.Losses > 0 } // it may run alone
 	for _, name := range objects {
 		t := c.state.Head(name)
 		if t == nil || t.Attempt > 0 {

@@ -12,7 +12,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // In a plan with effects, the loop of stretches.go calls methods that do what no drop of a stretch could
@@ -89,7 +89,7 @@ func (d *planner) addCrashesAroundEffects() {
 }
 
 // methodPart returns the part of a loop with effects.
-func methodPart() *scheduler.Submit {
+func methodPart() *record.Submit {
 	call := message("", effectReceiver, "Plate", work{op: opTurn}) // only a call in some namespace is a method
 	call.Kind = string(kinds.Program)
 	c, err := apiconv.Submit(call)
@@ -97,7 +97,7 @@ func methodPart() *scheduler.Submit {
 		panic(err)
 	}
 	content := chunk.Manifest{Size: uint64(len(plateProgram)), Chunks: []chunk.Hash{chunk.HashOf([]byte(plateProgram))}}
-	c.Options.Attached = &scheduler.Attachments{Program: []scheduler.Executable{{Arch: arch, Content: content}}}
+	c.Options.Attached = &record.Attachments{Program: []record.Executable{{Arch: arch, Content: content}}}
 	return c
 }
 
@@ -158,7 +158,7 @@ func (x *execution) runEffect(report *attempts.Report) {
 	if !w.checker.storedEffects[number] {
 		w.fail("effect", "task %s runs, although no member has stored its effect %s", x.Task, number)
 	}
-	addChanges(report, &scheduler.Delta{Put: []scheduler.Item{{Key: gotKey, Value: []byte(x.cachedItems()[gotKey] + number + " ")}}})
+	addChanges(report, &record.Delta{Put: []record.Item{{Key: gotKey, Value: []byte(x.cachedItems()[gotKey] + number + " ")}}})
 }
 
 // followStoredEffects adds the effects in the committed variables of a member.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file lets a call of the loop in stretches.go fail, and checks what the loop then shows and repeats.
@@ -57,12 +57,12 @@ func (w *world) checkFailedRound(x *execution) {
 }
 
 // checkFailedLoop checks the loop of an undisturbed plan after each command.
-func (c *checker) checkFailedLoop(x *expectedStep, got *scheduler.StepInfo) {
+func (c *checker) checkFailedLoop(x *expectedStep, got *record.StepInfo) {
 	f := &c.w.failure
 	switch {
 	case f.isFinal && int(got.Done) >= f.round:
 		c.w.fail("failure", "the call %s has failed for good, but the loop has stored round %d", f.call, got.Done)
-	case got.State != scheduler.Failed || got.Failures == 0:
+	case got.State != record.Failed || got.Failures == 0:
 	case slices.ContainsFunc(c.w.plan.Events, func(e Event) bool { return e.Do == doRevoke }): // it refuses the messages
 	case !f.isFinal:
 		c.w.fail("failure", "the loop has failed, although each call has had a retry left: %+v", *got)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file covers tasks that need the folder of their client. All workers but the second see it.
@@ -49,7 +49,7 @@ const (
 )
 
 // followElsewhere checks the accepted report of a worker that has not seen a folder. The task had the given number of failures before it.
-func (c *checker) followElsewhere(k *expectedTask, x *scheduler.Complete, failures uint32) {
+func (c *checker) followElsewhere(k *expectedTask, x *record.Complete, failures uint32) {
 	c.w.stats.Unseen++
 	if t := c.state.Task(k.id); t.Failures != failures {
 		c.w.fail("folder", "task %s has %d failures after %s has not seen its folder, and had %d before", k.id, t.Failures, x.Worker, failures)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file covers handlers that meet conflicts while their queue has a pause or limits.
@@ -64,10 +64,10 @@ func (c *checker) checkHeld() {
 	}
 	for _, name := range letters(accounts) {
 		t := c.state.Head(name)
-		if t == nil || t.State != scheduler.Queued {
+		if t == nil || t.State != record.Queued {
 			continue
 		}
-		isBehind := slices.ContainsFunc(t.Places(), func(other string) bool { return c.state.Head(other) != t })
+		isBehind := slices.ContainsFunc(t.QueuedIn(), func(other string) bool { return c.state.Head(other) != t })
 		if isBehind && c.state.Memory().Max > 0 { // beyond a portion, it steps aside only at its turn
 			continue
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // addJobLimits gives every second job a limit, and later changes or removes some. It has its own random
@@ -36,6 +36,6 @@ func (c *checker) jobLimit(k *expectedTask) uint32 {
 // checkJobLimit checks the limit of a task's job after an attempt has started or continued.
 func (c *checker) checkJobLimit(k *expectedTask) {
 	if most := c.jobLimit(k); most > 0 {
-		c.checkLimit("job "+k.job, most, scheduler.Rate{}, func(o *expectedTask) bool { return o.job == k.job && o.fold == "" })
+		c.checkLimit("job "+k.job, most, record.Rate{}, func(o *expectedTask) bool { return o.job == k.job && o.fold == "" })
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // checkRemovals removes the jobs of a finished history from a copy of the state. Their tasks must go, and the
@@ -19,7 +20,7 @@ func (c *checker) checkRemovals() {
 		c.w.fail("job", "the state cannot be loaded: %v", err)
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.jobs)) {
-		if r := s.Step(&scheduler.RemoveJob{ID: id}); r.Code != scheduler.OK || s.Job(id) != nil {
+		if r := s.Step(&record.RemoveJob{ID: id}); r.Code != record.OK || s.Job(id) != nil {
 			c.w.fail("job", "job %s cannot be removed: %+v", id, r)
 		}
 	}

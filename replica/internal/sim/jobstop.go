@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // addStoppedMap adds a map with a limit of failed inputs to every fourth plan. It has its own random generator, so that the
@@ -42,7 +42,7 @@ func mapPosition(task, job string) (position uint64, ok bool) {
 
 // countFailure counts the input of a task that has not succeeded.
 func (j *expectedJob) countFailure(k *expectedTask) {
-	if position, ok := mapPosition(k.id, k.job); ok && j.stopAfter > 0 && k.final != scheduler.Succeeded {
+	if position, ok := mapPosition(k.id, k.job); ok && j.stopAfter > 0 && k.final != record.Succeeded {
 		j.failed = append(j.failed, position)
 	}
 }
@@ -55,7 +55,7 @@ func (j *expectedJob) forgetFailure(k *expectedTask) {
 }
 
 // checkStop checks where a job that ends has stopped, and that it has cancelled no input before that.
-func (c *checker) checkStop(j *expectedJob, x *scheduler.Job) {
+func (c *checker) checkStop(j *expectedJob, x *record.Job) {
 	stops := j.stopAfter > 0 && len(j.failed) >= j.stopAfter && !j.cancelled
 	if x.Stop.Reached != stops {
 		c.w.fail("job", "job %s has the failed inputs %v and ended with %+v", x.ID, j.failed, x.Stop)
@@ -72,7 +72,7 @@ func (c *checker) checkStop(j *expectedJob, x *scheduler.Job) {
 	}
 	for position := range j.failed[j.stopAfter-1] + 1 {
 		k := byPosition[position]
-		if x.Stop.At != j.failed[j.stopAfter-1] || k == nil || (k.final == scheduler.Cancelled && !k.givenUp) {
+		if x.Stop.At != j.failed[j.stopAfter-1] || k == nil || (k.final == record.Cancelled && !k.givenUp) {
 			c.w.fail("job", "job %s has the failed inputs %v and stopped at %d, without an end of input %d", x.ID, j.failed, x.Stop.At, position)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Some tasks have a large result. Each consists of two chunks: one that all large results
@@ -40,7 +40,7 @@ func (k *worker) enlarge(r *api.Complete) {
 
 // uploadChunks uploads the chunks of a report before the report itself. For some reports the first
 // try uploads nothing, as if the chunks had expired.
-func (n *node) uploadChunks(c *scheduler.Complete) {
+func (n *node) uploadChunks(c *record.Complete) {
 	if c.LargeResult == nil {
 		return
 	}
@@ -50,7 +50,7 @@ func (n *node) uploadChunks(c *scheduler.Complete) {
 		return
 	}
 	for _, h := range c.LargeResult.Chunks {
-		n.propose(&scheduler.Upload{Owner: c.Worker, Hash: h, Bytes: n.w.chunks[h]}, func(scheduler.Result, error) {})
+		n.propose(&record.Upload{Owner: c.Worker, Hash: h, Bytes: n.w.chunks[h]}, func(record.Result, error) {})
 	}
 }
 
@@ -64,7 +64,7 @@ func (k *worker) foldedResults(in *api.Assign) [][]byte {
 		k.w.fail("panic", "decode the manifest for fold %s: %v", in.Task, err)
 	}
 	b, err := chunk.Join(*m, m.Size, k.w.checker.state.Part)
-	if t := k.w.checker.state.Task(in.Task); err != nil && t != nil && t.State == scheduler.Running {
+	if t := k.w.checker.state.Task(in.Task); err != nil && t != nil && t.State == record.Running {
 		k.w.fail("chunks", "fold %s cannot read its result: %v", in.Task, err)
 	}
 	o := &api.Outcome{}

@@ -9,7 +9,7 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file has workers and nodes that leave on purpose, as after SIGTERM, and join again later.
@@ -33,10 +33,10 @@ const (
 // byOwner opens a step with a token of its own, which doToken creates.
 const byOwner = "owner"
 
-var ownerGrant = scheduler.Grant{Name: byOwner, Key: scheduler.Fingerprint{4}, Role: scheduler.RoleRun,
+var ownerGrant = record.Grant{Name: byOwner, Key: record.Fingerprint{4}, Role: record.RoleRun,
 	Namespaces: []string{"*"}, Queues: []string{"*"}, Allow: []string{string(kinds.Program)}}
 
-func ownerID() string { return scheduler.TokenID(ownerGrant.Name, ownerGrant.Key) }
+func ownerID() string { return record.TokenID(ownerGrant.Name, ownerGrant.Key) }
 
 // addPlannedEnds lets some workers leave, together or one after another.
 func (d *planner) addPlannedEnds() {
@@ -115,7 +115,7 @@ func (k *worker) expire(left time.Duration) {
 	}
 	offer := w.Offer
 	offer.Ends = k.w.leader.logTime() + int64(left)
-	k.w.send(&scheduler.WorkerOffers{Worker: k.id, Incarnation: k.incarnation, Offer: offer})
+	k.w.send(&record.WorkerOffers{Worker: k.id, Incarnation: k.incarnation, Offer: offer})
 	k.after(left, func() { k.die(time.Second) })
 }
 
@@ -157,7 +157,7 @@ func (c *checker) continuesDraft(task string) bool {
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop. Undisturbed plans
 // have the stricter check of finishedrounds.go.
-func (c *checker) checkNewLoss(x *scheduler.StepInfo) {
+func (c *checker) checkNewLoss(x *record.StepInfo) {
 	causes := []string{"takes no more tasks", "has stopped", "leader has changed", "out of turn", "the sprint", "a sprint"}
 	blamesEnd := slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(x.LastLoss, cause) })
 	if blamesEnd && !c.w.hasHastyEnd && c.w.plan.hasOnlyPlannedEnds() && !c.w.plan.undisturbed {

@@ -9,7 +9,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file covers the upgrade from the last release. Each farm begins at the feature level of that
@@ -33,11 +33,11 @@ func (d *planner) addRaise() {
 
 // raiseToFloor commits the entry after which a new farm serves.
 func (w *world) raiseToFloor() {
-	commands := []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.FloorLevel}}
+	commands := []record.Command{&record.RaiseLevel{Level: record.FloorLevel}}
 	if w.plan.effects || w.plan.pipelines { // the last release refuses them
-		commands = append(commands, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, &scheduler.AdoptWork{})
+		commands = append(commands, &record.RaiseLevel{Level: record.NewestLevel}, &record.AdoptWork{})
 	}
-	w.append(record{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
+	w.append(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
 }
 
 // capabilities returns the sorted capabilities with which the worker registers. The third worker
@@ -50,9 +50,9 @@ func (k *worker) capabilities() []string {
 	if k.w.plan.pipelines {
 		has = []string{commandNeed}
 	}
-	supported := uint64(scheduler.NewestLevel)
+	supported := uint64(record.NewestLevel)
 	if k.id == "w3" {
-		supported = scheduler.FloorLevel
+		supported = record.FloorLevel
 	}
 	for level := uint64(kinds.FirstNeededLevel); level <= supported; level++ {
 		has = append(has, kinds.LevelCapability(level))

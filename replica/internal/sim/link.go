@@ -8,6 +8,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/leases"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // link is a stream between a worker and the node that the worker considers the leader.
@@ -140,20 +141,20 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 		n.w.fail("panic", "encode a report: %v", err)
 	}
 	for _, cmd := range cmds {
-		c, ok := cmd.(*scheduler.Complete)
+		c, ok := cmd.(*record.Complete)
 		if ok {
 			n.uploadChunks(c)
 		}
 		if ok && (c.Yield != nil || (n.w.plan.pipelines && apiconv.MayDivide(c))) {
 			n.machine.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 		}
-		n.propose(cmd, func(r scheduler.Result, err error) {
+		n.propose(cmd, func(r record.Result, err error) {
 			if err != nil && !l.ended {
 				l.End(err)
-			} else if ok && r.Code == scheduler.Stale {
+			} else if ok && r.Code == record.Stale {
 				l.session.RefuseReport(c)
 				n.sendInstructions()
-			} else if ok && r.Code == scheduler.Missing {
+			} else if ok && r.Code == record.Missing {
 				l.session.RequestChunks(c)
 				n.sendInstructions()
 			}
@@ -173,11 +174,11 @@ func (n *node) admitWorker(l *link, h *api.Hello) {
 	offer := n.offerIn(h)
 	held := leases.Held(h)
 	up := func() {
-		n.propose(&scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Offer: offer, Held: held}, func(r scheduler.Result, err error) {
-			if r.Code == scheduler.Conflict {
+		n.propose(&record.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Offer: offer, Held: held}, func(r record.Result, err error) {
+			if r.Code == record.Conflict {
 				err = leases.ErrStopped
 			}
-			if err != nil || r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
+			if err != nil || r.Code != record.OK && r.Code != record.Duplicate {
 				l.End(err)
 				return
 			}
@@ -190,7 +191,7 @@ func (n *node) admitWorker(l *link, h *api.Hello) {
 		up()
 		return
 	}
-	n.propose(old, func(_ scheduler.Result, err error) {
+	n.propose(old, func(_ record.Result, err error) {
 		if err != nil {
 			l.End(err)
 			return

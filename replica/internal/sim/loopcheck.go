@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/problem"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file compares each loop with an unbroken run.
@@ -43,8 +43,8 @@ func (c *checker) hasUnfinishedLoop(namespace string) bool {
 }
 
 // followCut follows a task that may have ended because a stopping loop has given up its round.
-func (c *checker) followCut(k *expectedTask, t *scheduler.TaskRecord) {
-	if k.final != scheduler.Cancelled || k.step == nil || k.step.loop == nil || !k.step.loop.mayCut {
+func (c *checker) followCut(k *expectedTask, t *record.Task) {
+	if k.final != record.Cancelled || k.step == nil || k.step.loop == nil || !k.step.loop.mayCut {
 		return
 	}
 	x, l := k.step, k.step.loop
@@ -93,7 +93,7 @@ func (c *checker) checkLoop(x *expectedStep) {
 	unfinished, failures := len(x.unfinished()), len(x.failures())
 	got := c.state.StepInfo(x.id, nil)
 	countsAgree := int(got.Done) == done && got.Cells+got.Messages == unfinished && int(got.Failures) == failures
-	if !countsAgree || l.isComplete() != (got.State == scheduler.Succeeded) {
+	if !countsAgree || l.isComplete() != (got.State == record.Succeeded) {
 		c.w.fail("round", "farm reports %+v, want %+v with %d unfinished and %d failed tasks", *got, *l, unfinished, failures)
 	}
 	if kept := len(x.tasks) - unfinished - failures; kept > len(x.group) {
@@ -120,7 +120,7 @@ func (c *checker) checkRemains() {
 	// a message that a removal has cancelled.
 	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
 		k := c.tasks[id]
-		isReleased := k.work.op == opEffect || (k.step.isStretched() && k.final == scheduler.Cancelled)
+		isReleased := k.work.op == opEffect || (k.step.isStretched() && k.final == record.Cancelled)
 		return !isReleased && (k.step != nil || !k.isFromOutside)
 	})
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {

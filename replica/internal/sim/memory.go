@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file gives every third farm so little memory that twenty mails fill it, and that a portion
@@ -73,12 +73,12 @@ func (w *world) injectForMemory(e *Event) {
 	case doMail:
 		body := fmt.Appendf(nil, "%-1000s", work{op: opLook}.body())
 		for i := range e.N {
-			options := &scheduler.TaskOptions{Queue: mailQueue}
-			w.proposeOnce(&scheduler.Submit{ID: fmt.Sprint(e.ID, i), Kind: scheduler.Run, Body: body, Options: options})
+			options := &record.TaskOptions{Queue: mailQueue}
+			w.proposeOnce(&record.Submit{ID: fmt.Sprint(e.ID, i), Kind: record.Run, Body: body, Options: options})
 		}
 	case doModel:
-		d := scheduler.Delta{Put: []scheduler.Item{{Key: doModel, Value: make([]byte, modelBytes)}}}
-		w.proposeOnce(&scheduler.Submit{ID: doModel, Namespace: doModel, Kind: scheduler.Patch, Body: d.Encode()})
+		d := record.Delta{Put: []record.Item{{Key: doModel, Value: make([]byte, modelBytes)}}}
+		w.proposeOnce(&record.Submit{ID: doModel, Namespace: doModel, Kind: record.Patch, Body: d.Encode()})
 	case doTrials:
 		for i := range trials {
 			change := Event{ID: fmt.Sprint(e.ID, i), NS: fmt.Sprint("trial", i), Op: e.Op, Arg: doModel}
@@ -88,14 +88,14 @@ func (w *world) injectForMemory(e *Event) {
 }
 
 // proposeOnce gives a command to the leader without a delay, so that several share one entry.
-func (w *world) proposeOnce(c scheduler.Command) {
+func (w *world) proposeOnce(c record.Command) {
 	if w.leader != nil {
-		w.leader.propose(c, func(scheduler.Result, error) {})
+		w.leader.propose(c, func(record.Result, error) {})
 	}
 }
 
 func (w *world) setMemory(bytes uint64) {
-	w.proposeOnce(&scheduler.SetMemory{Bytes: bytes, Node: "n1"})
+	w.proposeOnce(&record.SetMemory{Bytes: bytes, Node: "n1"})
 }
 
 // ---- the operator ----
@@ -113,7 +113,7 @@ func (o *operator) shrinkBacklog(advice) {
 		return
 	}
 	for _, k := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: mailQueue}}) {
-		o.w.callFarm("cancel "+k.id, func() scheduler.Command { return &scheduler.Cancel{ID: k.id} })
+		o.w.callFarm("cancel "+k.id, func() record.Command { return &record.Cancel{ID: k.id} })
 	}
 }
 
@@ -134,7 +134,7 @@ func (c *checker) enlargeFullFarm() {
 
 // ---- the model ----
 
-func percentOf(account scheduler.LimitUsage) uint64 {
+func percentOf(account record.LimitUsage) uint64 {
 	if account.Max == 0 {
 		return 0
 	}
@@ -145,7 +145,7 @@ func percentOf(account scheduler.LimitUsage) uint64 {
 type owner struct{ queue, handler, deployment string }
 
 func (c *checker) ownerOf(queue, namespace string, needs []string, isCall bool) owner {
-	o := owner{queue: cmp.Or(queue, scheduler.DefaultQueue), handler: kinds.HandlerIn(needs)}
+	o := owner{queue: cmp.Or(queue, record.DefaultQueue), handler: kinds.HandlerIn(needs)}
 	if d := c.state.DeploymentOf(namespace); isCall && d != nil {
 		o.deployment = d.Pattern
 	}
@@ -163,16 +163,16 @@ func (c *checker) liveOf(o owner) (list []*expectedTask) {
 }
 
 // hasBacklog reports whether the owner of a submission has other tasks than a few sleeping ones.
-func (c *checker) hasBacklog(x *scheduler.Submit) bool {
+func (c *checker) hasBacklog(x *record.Submit) bool {
 	const largestTask = 3 << 10
-	o := cmp.Or(x.Options, &scheduler.TaskOptions{})
+	o := cmp.Or(x.Options, &record.TaskOptions{})
 	live := c.liveOf(c.ownerOf(o.Queue, x.Namespace, o.Needs, isMethod(x)))
 	isAwake := func(k *expectedTask) bool { return k.due <= c.clock || k.highest > 0 || len(k.after) > 0 }
 	return slices.ContainsFunc(live, isAwake) || uint64(len(live))*largestTask >= c.state.Memory().Max/2
 }
 
 // checkAdmission checks that a full farm refuses the mails, and nothing of an owner without a backlog.
-func (c *checker) checkAdmission(x *scheduler.Submit, r scheduler.Result, percent uint64) {
+func (c *checker) checkAdmission(x *record.Submit, r record.Result, percent uint64) {
 	const severalShares = 8
 	isMail := x.Options != nil && x.Options.Queue == mailQueue
 	switch {
@@ -180,7 +180,7 @@ func (c *checker) checkAdmission(x *scheduler.Submit, r scheduler.Result, percen
 		c.w.fail("owner", "task %s has no backlog, but is refused at %d%% of the memory: %s", x.ID, percent, r.Detail)
 	case r.Full:
 		c.w.stats.crowdedOut++
-	case r.Code == scheduler.OK && isMail && percent >= 100 && c.queues.of(mailQueue).paused:
+	case r.Code == record.OK && isMail && percent >= 100 && c.queues.of(mailQueue).paused:
 		if n := len(c.liveOf(owner{queue: mailQueue})); n > severalShares {
 			c.w.fail("owner", "a farm at %d%% of its memory takes a mail behind %d others", percent, n)
 		}
@@ -188,15 +188,15 @@ func (c *checker) checkAdmission(x *scheduler.Submit, r scheduler.Result, percen
 }
 
 // followDiscarded reports whether farm has discarded a successful attempt for lack of memory.
-func (c *checker) followDiscarded(x *scheduler.Complete, b priorState) bool {
+func (c *checker) followDiscarded(x *record.Complete, b priorState) bool {
 	t, k := c.state.Task(x.Task), c.tasks[x.Task]
-	if x.Status != scheduler.Success || b.percent < 125 || t == nil || t.State == scheduler.Succeeded {
+	if x.Status != record.Success || b.percent < 125 || t == nil || t.State == record.Succeeded {
 		return false
 	}
 	code, _ := t.Refusal()
-	waits := t.State == scheduler.Queued && t.NotBefore > c.clock && !t.Blocked()
-	failsInLine := code == scheduler.Limit && len(k.imports) > 0 && b.percent >= 150
-	if !waits && !failsInLine && t.State != scheduler.Cancelled {
+	waits := t.State == record.Queued && t.NotBefore > c.clock && !t.Blocked()
+	failsInLine := code == record.Limit && len(k.imports) > 0 && b.percent >= 150
+	if !waits && !failsInLine && t.State != record.Cancelled {
 		return false
 	}
 	if waits {

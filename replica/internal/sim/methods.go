@@ -8,7 +8,7 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file has the methods of the simulated objects. Each type has one method, whose argument is the operation.
@@ -94,7 +94,7 @@ func (k *worker) addRequest(r *api.Complete, sender string) {
 }
 
 // isMethod reports whether a submission calls a method.
-func isMethod(x *scheduler.Submit) bool {
+func isMethod(x *record.Submit) bool {
 	return x.Options != nil && x.Options.Work == string(kinds.Program)
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file covers labels, handlers, postponed tasks, retries of final tasks, and workers
@@ -125,21 +125,21 @@ type expectedWorker struct {
 	slots  uint32
 	has    []string
 	drain  bool
-	offer  scheduler.Offer
+	offer  record.Offer
 	unseen map[string]int64 // log time at which it has not seen the folder of a need
 }
 
 // updateWorker updates the expected state of a worker after an accepted command.
-func (c *checker) updateWorker(cmd scheduler.Command) {
+func (c *checker) updateWorker(cmd record.Command) {
 	switch x := cmd.(type) {
-	case *scheduler.WorkerUp:
+	case *record.WorkerUp:
 		c.expectedWorkers[x.Worker] = &expectedWorker{slots: x.Slots, has: x.Has, offer: x.Offer, drain: c.returns.drained[x.Worker]}
-	case *scheduler.WorkerOffers:
+	case *record.WorkerOffers:
 		c.expectedWorkers[x.Worker].offer = x.Offer
-	case *scheduler.WorkerSlots:
+	case *record.WorkerSlots:
 		c.expectedWorkers[x.Worker].slots = x.Slots
 		c.w.stats.Resized++
-	case *scheduler.DrainWorker:
+	case *record.DrainWorker:
 		c.expectedWorkers[x.Worker].drain = x.Drain
 	}
 }
@@ -209,7 +209,7 @@ func (c *checker) taskRetried(id string) {
 		k.blocked = false
 		return
 	}
-	if k == nil || k.final == 0 || k.final == scheduler.Succeeded {
+	if k == nil || k.final == 0 || k.final == record.Succeeded {
 		c.w.fail("retry", "task %s was retried, although its state was %s", id, c.finalState(id))
 	}
 	c.w.stats.Retried++
@@ -221,7 +221,7 @@ func (c *checker) taskRetried(id string) {
 	if t := c.state.Task(id); !t.State.Final() && (t.Failures != 0 || t.Losses != 0 || t.Attempt < k.highest || t.Attempt > last+1) { // it may also have started in the same step
 		c.w.fail("retry", "after a retry task %s has %d failures, %d losses and attempt %d; its last attempt was %d", id, t.Failures, t.Losses, t.Attempt, k.highest)
 	}
-	if u := k.unique; u != nil && u.While != scheduler.WhilePeriod {
+	if u := k.unique; u != nil && u.While != record.WhilePeriod {
 		if h := c.queues.owners[u.Key]; h.holds(c.clock) && h.task != k {
 			c.w.fail("unique", "task %s was retried, although task %s holds its unique key %s", id, h.task.id, u.Key)
 		}
@@ -231,14 +231,14 @@ func (c *checker) taskRetried(id string) {
 	c.lastNumber++
 	k.number = c.lastNumber
 	c.unfinishedTasks++
-	if u := k.unique; u != nil && u.While != scheduler.WhilePeriod {
+	if u := k.unique; u != nil && u.While != record.WhilePeriod {
 		c.queues.owners[u.Key] = &keyOwner{k, u.While, 0}
 	}
 	if k.within > 0 {
 		k.deadline = c.clock + k.within
 	}
 	for x := range k.after { // the order does not matter
-		k.after[x] = scheduler.Failed // a request that the operator has removed
+		k.after[x] = record.Failed // a request that the operator has removed
 		if dependency := c.tasks[x]; dependency != nil {
 			k.after[x] = dependency.final
 		}

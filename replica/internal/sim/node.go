@@ -20,6 +20,7 @@ import (
 	"farm/replica/internal/leases"
 	"farm/replica/internal/logtime"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 const never = time.Hour // prevents flushes by the machine itself
@@ -77,8 +78,8 @@ type node struct {
 }
 
 type proposal struct {
-	cmd  scheduler.Command
-	done func(scheduler.Result, error)
+	cmd  record.Command
+	done func(record.Result, error)
 }
 
 // proposedEntry is a proposed log entry.
@@ -303,7 +304,7 @@ func (n *node) onApply(a fsm.Applied) {
 }
 
 // digest returns a hash of results and effects.
-func digest(results []scheduler.Result, effects []scheduler.Effect) uint64 {
+func digest(results []record.Result, effects []record.Effect) uint64 {
 	var b []byte
 	for i := range results {
 		b = appendResult(b, &results[i])
@@ -320,12 +321,12 @@ func sumOf(b []byte) uint64 {
 	return h.Sum64()
 }
 
-func appendResult(b []byte, r *scheduler.Result) []byte {
+func appendResult(b []byte, r *record.Result) []byte {
 	return binary.AppendUvarint(append(b, byte(r.Code)), r.Order)
 }
 
 // appendEffect encodes the fields of an effect that the rest of the entry cannot change.
-func appendEffect(b []byte, e *scheduler.Effect) []byte {
+func appendEffect(b []byte, e *record.Effect) []byte {
 	id := e.Namespace
 	if e.Task != nil {
 		id = e.Task.ID
@@ -372,19 +373,19 @@ func (n *node) stepDown() {
 	n.proposedEntries, n.buffer = nil, nil
 	for _, f := range flights {
 		for _, p := range f.proposals {
-			p.done(scheduler.Result{}, errUnknown)
+			p.done(record.Result{}, errUnknown)
 		}
 	}
 	for _, p := range buffer {
-		p.done(scheduler.Result{}, errUnknown)
+		p.done(record.Result{}, errUnknown)
 	}
 	n.links = nil
 }
 
 // propose adds a command to the buffer for the next log entry.
-func (n *node) propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
+func (n *node) propose(cmd record.Command, done func(record.Result, error)) {
 	if !n.leading {
-		done(scheduler.Result{}, errUnknown)
+		done(record.Result{}, errUnknown)
 		return
 	}
 	n.buffer = append(n.buffer, proposal{cmd, done})
@@ -413,7 +414,7 @@ func (n *node) proposeEntry() {
 	}
 	f := &proposedEntry{proposals: n.buffer[:size:size], sent: !n.isolated}
 	n.buffer = n.buffer[size:]
-	cmds := make([]scheduler.Command, size)
+	cmds := make([]record.Command, size)
 	for i, p := range f.proposals {
 		cmds[i] = p.cmd
 	}
@@ -435,7 +436,7 @@ func (n *node) commit() {
 		if !f.acked || n.w.leader != n || n.isolated || n.w.connected() == nil {
 			return
 		}
-		f.index = n.w.append(record{term: n.term, kind: raft.LogCommand, data: f.data})
+		f.index = n.w.append(logEntry{term: n.term, kind: raft.LogCommand, data: f.data})
 		n.committed = f.index
 		n.apply()
 		for _, o := range n.w.nodes {
@@ -472,10 +473,10 @@ func (n *node) tick() {
 	}
 	n.ticks++
 	n.countLeadership()
-	var reviewed []scheduler.Command
+	var reviewed []record.Command
 	deadline := int64(0)
-	var due []scheduler.Schedule
-	var early []*scheduler.FireSchedule
+	var due []record.Schedule
+	var early []*record.FireSchedule
 	n.machine.View(func(s *scheduler.State) {
 		due, early = n.dueSchedules(s), n.rewind(s)
 		deadline = s.NextDeadline()
@@ -484,7 +485,7 @@ func (n *node) tick() {
 	n.checkCalendar()
 	if deadline != 0 && deadline <= n.logTime() && !n.ticking {
 		n.ticking = true
-		n.propose(&scheduler.Tick{}, func(scheduler.Result, error) { n.ticking = false })
+		n.propose(&record.Tick{}, func(record.Result, error) { n.ticking = false })
 	}
 	if n.firing == 0 {
 		n.fireSchedules(due)
@@ -511,18 +512,18 @@ func (n *node) tick() {
 	})
 }
 
-func (n *node) proposeReviewed(command scheduler.Command) {
+func (n *node) proposeReviewed(command record.Command) {
 	switch c := command.(type) {
-	case *scheduler.WorkerLost:
+	case *record.WorkerLost:
 		n.checkBlame(c)
 		n.checkWaits(c, nil)
-	case *scheduler.WorkerSilent:
+	case *record.WorkerSilent:
 		n.checkBlame(&c.WorkerLost)
 		n.checkWaits(&c.WorkerLost, c.Awaited)
 	}
-	n.propose(command, func(_ scheduler.Result, err error) {
+	n.propose(command, func(_ record.Result, err error) {
 		n.roster.Reviewed(command, err)
-		if _, isOfSprint := command.(*scheduler.AdvanceSprint); isOfSprint && err == nil {
+		if _, isOfSprint := command.(*record.AdvanceSprint); isOfSprint && err == nil {
 			for _, next := range n.roster.SprintCommands() {
 				n.proposeReviewed(next)
 			}
@@ -533,11 +534,11 @@ func (n *node) proposeReviewed(command scheduler.Command) {
 
 // checkBlame checks that WorkerLost names every attempt that the worker reported as started and
 // that has not ended.
-func (n *node) checkBlame(c *scheduler.WorkerLost) {
+func (n *node) checkBlame(c *record.WorkerLost) {
 	if c.Guess || n.w.plan.pipelines { // there the ID of a started task can return
 		return
 	}
-	began := map[scheduler.AttemptRef]bool{}
+	began := map[record.AttemptRef]bool{}
 	for _, a := range c.Began {
 		began[a] = true
 	}
@@ -547,7 +548,7 @@ func (n *node) checkBlame(c *scheduler.WorkerLost) {
 				continue
 			}
 			for _, t := range s.Assigned(c.Worker) {
-				if l.started[t.ID] == t.Attempt && l == n.newestLink(l.worker) && !began[scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}] {
+				if l.started[t.ID] == t.Attempt && l == n.newestLink(l.worker) && !began[record.AttemptRef{Task: t.ID, Number: t.Attempt}] {
 					n.w.fail("blame", "worker %s is lost, but its loss does not count for task %s, which had started", c.Worker, t.ID)
 				}
 			}

@@ -12,7 +12,7 @@ import (
 	"farm/fsm"
 	"farm/internal/chunk"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file generates the histories of a farm with objects, and has their clients and their operator. methods.go has the code
@@ -141,8 +141,8 @@ func (d *planner) addOperation(at time.Duration, namespace string) {
 	case k < 22:
 		d.add(Event{At: at, Do: doSubmit, ID: id, NS: namespace, Op: oneOf(d, opDrop, opDropAll, opRestore), N: 1})
 	case k < 23:
-		d.add(Event{At: at, Do: doQueue, ID: scheduler.DefaultQueue, Op: opPause})
-		d.add(Event{At: at + d.at()/8, Do: doQueue, ID: scheduler.DefaultQueue, Op: opResume})
+		d.add(Event{At: at, Do: doQueue, ID: record.DefaultQueue, Op: opPause})
+		d.add(Event{At: at + d.at()/8, Do: doQueue, ID: record.DefaultQueue, Op: opResume})
 	case k < 25:
 		d.add(Event{At: at, Do: doRollback, NS: pattern})
 	case k < 26:
@@ -157,44 +157,44 @@ func (d *planner) addOperation(at time.Duration, namespace string) {
 // ---- commands ----
 
 // front is the grant of a web front.
-var front = scheduler.Grant{Name: byFront, Key: scheduler.Fingerprint{2}, Role: scheduler.RoleCall,
+var front = record.Grant{Name: byFront, Key: record.Fingerprint{2}, Role: record.RoleCall,
 	Namespaces: []string{"*"}, Queues: []string{"*"}, Handlers: []string{"*"}}
 
 // prepareObjects commits the entry that makes the farm ready for deployments, with all programs of the plan.
 func (w *world) prepareObjects() {
-	secure := &scheduler.Secure{Stage: scheduler.StageSecured, Admin: scheduler.Fingerprint{1}}
+	secure := &record.Secure{Stage: record.StageSecured, Admin: record.Fingerprint{1}}
 	secure.Authority.PrivateKey = []byte("unused")
 	for i, n := range w.nodes {
-		secure.Members = append(secure.Members, scheduler.Member{Node: n.id, Key: scheduler.Fingerprint{3, byte(i)}})
+		secure.Members = append(secure.Members, record.Member{Node: n.id, Key: record.Fingerprint{3, byte(i)}})
 	}
-	commands := []scheduler.Command{secure}
+	commands := []record.Command{secure}
 	if w.plan.effects {
-		commands = append(commands, &scheduler.Upload{Hash: chunk.HashOf([]byte(plateProgram)), Bytes: []byte(plateProgram)})
+		commands = append(commands, &record.Upload{Hash: chunk.HashOf([]byte(plateProgram)), Bytes: []byte(plateProgram)})
 	}
 	for i := range w.plan.Events {
 		if e := &w.plan.Events[i]; e.Do == doDeploy {
-			commands = append(commands, &scheduler.Upload{Hash: chunk.HashOf([]byte(e.ID)), Bytes: []byte(e.ID)})
+			commands = append(commands, &record.Upload{Hash: chunk.HashOf([]byte(e.ID)), Bytes: []byte(e.ID)})
 		}
 	}
-	w.append(record{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
+	w.append(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
 }
 
 // injectForObjects is inject for the verbs of this file.
 func (w *world) injectForObjects(e *Event) {
-	var commands []scheduler.Command
+	var commands []record.Command
 	switch e.Do {
 	case doDeploy:
 		commands = w.deployCommands(e.deployments(), e.Op == opForce)
 	case doRollback:
 		commands = w.deployCommands(w.checker.deployments.previous(e.NS), false)
 	case doUndeploy:
-		commands = append(commands, &scheduler.RemoveDeployment{Pattern: e.NS, Force: w.operator == nil}) // an operator waits for that advice
+		commands = append(commands, &record.RemoveDeployment{Pattern: e.NS, Force: w.operator == nil}) // an operator waits for that advice
 	case doToken:
 		grant := front
 		if e.Who == byOwner {
 			grant = ownerGrant
 		}
-		commands = append(commands, &scheduler.CreateToken{Grant: grant})
+		commands = append(commands, &record.CreateToken{Grant: grant})
 	case doCall:
 		commands = append(commands, e.withToken(w.callCommand(e)))
 	case doOperate:
@@ -208,27 +208,27 @@ func (w *world) injectForObjects(e *Event) {
 		}
 	}
 	for i, c := range commands {
-		w.callFarm(fmt.Sprintf("%s #%d", strings.Join(strings.Fields(e.String()), " "), i+1), func() scheduler.Command { return c })
+		w.callFarm(fmt.Sprintf("%s #%d", strings.Join(strings.Fields(e.String()), " "), i+1), func() record.Command { return c })
 	}
 }
 
 // withToken returns a submission as the client of an event sends it.
-func (e *Event) withToken(c *scheduler.Submit) scheduler.Command {
+func (e *Event) withToken(c *record.Submit) record.Command {
 	if e.Who != byFront {
 		return c
 	}
-	return scheduler.WithToken(scheduler.TokenID(front.Name, front.Key), c)
+	return record.WithToken(record.TokenID(front.Name, front.Key), c)
 }
 
 // withoutToken is the opposite of withToken.
-func withoutToken(c scheduler.Command) (inner scheduler.Command, isFront bool) {
-	if as, ok := c.(*scheduler.As); ok {
+func withoutToken(c record.Command) (inner record.Command, isFront bool) {
+	if as, ok := c.(*record.As); ok {
 		return as.Command, true
 	}
 	return c, false
 }
 
-func (w *world) callCommand(e *Event) *scheduler.Submit {
+func (w *world) callCommand(e *Event) *record.Submit {
 	c, err := apiconv.Submit(message(e.ID, e.NS, e.Arg, e.work()))
 	if err != nil {
 		panic(err)
@@ -244,11 +244,11 @@ func (w *world) callCommand(e *Event) *scheduler.Submit {
 }
 
 // deployments returns the new versions of a deploy event.
-func (e *Event) deployments() (list []scheduler.Deployment) {
+func (e *Event) deployments() (list []record.Deployment) {
 	content := chunk.Manifest{Size: uint64(len(e.ID)), Chunks: []chunk.Hash{chunk.HashOf([]byte(e.ID))}}
 	for _, word := range splitList(e.NS) {
-		d := scheduler.Deployment{Slots: uint32(e.N), Needs: append(splitList(e.Needs), programNeed), Methods: []string{methodOf("Order"), methodOf("Seat")}}
-		d.Attached = &scheduler.Attachments{Program: []scheduler.Executable{{Arch: arch, Content: content}}}
+		d := record.Deployment{Slots: uint32(e.N), Needs: append(splitList(e.Needs), programNeed), Methods: []string{methodOf("Order"), methodOf("Seat")}}
+		d.Attached = &record.Attachments{Program: []record.Executable{{Arch: arch, Content: content}}}
 		d.Pattern, d.Type, _ = strings.Cut(word, "=")
 		if d.Type != "" {
 			d.Methods = []string{methodOf(d.Type)}
@@ -259,10 +259,10 @@ func (e *Event) deployments() (list []scheduler.Deployment) {
 }
 
 // deployCommands returns the one command that deploys all versions, or none for an empty list.
-func (w *world) deployCommands(versions []scheduler.Deployment, force bool) []scheduler.Command {
-	var parts []scheduler.Deploy
+func (w *world) deployCommands(versions []record.Deployment, force bool) []record.Command {
+	var parts []record.Deploy
 	for i := range versions {
-		part := scheduler.Deploy{Deployment: versions[i], Force: force}
+		part := record.Deploy{Deployment: versions[i], Force: force}
 		for _, present := range w.checker.state.Deployments() {
 			if !covers(part.Deployment.Pattern, present.Pattern) {
 				continue
@@ -278,36 +278,36 @@ func (w *world) deployCommands(versions []scheduler.Deployment, force bool) []sc
 		return nil
 	}
 	parts[0].Others = parts[1:]
-	return []scheduler.Command{&parts[0]}
+	return []record.Command{&parts[0]}
 }
 
-func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
+func (w *world) operatorCommands(e *Event) (list []record.Command) {
 	for _, k := range w.checker.calls {
 		switch endedBadly := k.endedBadly(); {
 		case e.ID != "" && e.ID != k.id:
 		case e.Op == opCancel && k.final == 0, e.Op == opCancelAll && k.final == 0, e.Op == opCancel && k.needsRepair():
-			list = append(list, &scheduler.Cancel{ID: k.id})
+			list = append(list, &record.Cancel{ID: k.id})
 		case e.Op == opDetach && k.final == 0:
-			list = append(list, &scheduler.Detach{ID: k.id})
+			list = append(list, &record.Detach{ID: k.id})
 		case e.Op == opRetry && endedBadly, e.Op == opRetryAll && endedBadly:
-			list = append(list, &scheduler.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: e.Op == opRetryAll})
+			list = append(list, &record.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: e.Op == opRetryAll})
 		case k.call.sender == "": // a repeated call of its client would create a removed call again
 		case e.Op == opRemove && endedBadly, e.Op == opRemove && k.call.reply.canStillRun():
-			list = append(list, &scheduler.PurgeTask{ID: k.id})
+			list = append(list, &record.PurgeTask{ID: k.id})
 		}
 	}
 	appliesToAll := e.Op == opRetryAll || e.Op == opCancelAll
 	if appliesToAll || len(list) == 0 {
 		return list
 	}
-	return []scheduler.Command{list[uint64(e.N)%uint64(len(list))]}
+	return []record.Command{list[uint64(e.N)%uint64(len(list))]}
 }
 
 // removeParkedRequests gives up the requests whose replies wait for a repair. Otherwise the history would never end.
 func (c *checker) removeParkedRequests() {
 	for _, k := range c.calls {
 		if k.needsRepair() {
-			c.w.callFarm(fmt.Sprint("remove ", k.id, " ", k.retries), func() scheduler.Command { return &scheduler.PurgeTask{ID: k.id} })
+			c.w.callFarm(fmt.Sprint("remove ", k.id, " ", k.retries), func() record.Command { return &record.PurgeTask{ID: k.id} })
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/taskindex"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file has an operator who reads "farm status" through the real index and package problem.
@@ -146,6 +147,6 @@ func (o *operator) nextCallName() string {
 	return fmt.Sprint("advised-", o.callsMade)
 }
 
-func (o *operator) send(c scheduler.Command) {
-	o.w.callFarm(o.nextCallName(), func() scheduler.Command { return c })
+func (o *operator) send(c record.Command) {
+	o.w.callFarm(o.nextCallName(), func() record.Command { return c })
 }

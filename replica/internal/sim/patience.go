@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // opLong is the same as append, but takes N seconds.
@@ -122,7 +122,7 @@ func (n *node) hear(l *link) {
 }
 
 // checkWaits checks the leader's decision on the attempts of a worker whose lease has ended.
-func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAttempt) {
+func (n *node) checkWaits(c *record.WorkerLost, awaited []record.AwaitedAttempt) {
 	e, life := &n.w.checker.waits, workerLife{c.Worker, c.Incarnation}
 	s := n.w.checker.state
 	w := s.Worker(c.Worker)
@@ -139,7 +139,7 @@ func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAt
 	k := n.w.worker(c.Worker)
 	for _, t := range s.Assigned(c.Worker) {
 		id := attemptID{c.Worker, c.Incarnation, t.ID, t.Attempt}
-		i := slices.IndexFunc(awaited, func(a scheduler.AwaitedAttempt) bool { return a.Task == t.ID })
+		i := slices.IndexFunc(awaited, func(a record.AwaitedAttempt) bool { return a.Task == t.ID })
 		sign, known := e.signs[life]
 		least := min(time.Duration(sign.logTime-e.since[id])-ageError, limit)
 		most := min(time.Duration(n.logTime()-e.since[id])-(n.w.now-max(n.heard[c.Worker], n.leadingSince))+ageError, limit)
@@ -156,8 +156,8 @@ func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAt
 }
 
 // checkWaitForStretch checks that the leader waits no longer for a stretch than it has run.
-func (n *node) checkWaitForStretch(w *scheduler.Worker, awaited []scheduler.AwaitedAttempt, limit time.Duration) {
-	i := slices.IndexFunc(awaited, func(a scheduler.AwaitedAttempt) bool { return a.Task == stretchedID })
+func (n *node) checkWaitForStretch(w *record.Worker, awaited []record.AwaitedAttempt, limit time.Duration) {
+	i := slices.IndexFunc(awaited, func(a record.AwaitedAttempt) bool { return a.Task == stretchedID })
 	if i < 0 || w.Silent() {
 		return
 	}
@@ -191,7 +191,7 @@ func (l *link) hangUp() {
 }
 
 // followSilence follows an accepted WorkerSilent.
-func (c *checker) followSilence(x *scheduler.WorkerSilent, b priorState) {
+func (c *checker) followSilence(x *record.WorkerSilent, b priorState) {
 	left := map[string]time.Duration{}
 	if w := c.state.Worker(x.Worker); w != nil {
 		for _, a := range c.state.Awaited(w) {
@@ -202,7 +202,7 @@ func (c *checker) followSilence(x *scheduler.WorkerSilent, b priorState) {
 	}
 	b.attempts = slices.DeleteFunc(b.attempts, func(a *attemptID) bool {
 		t := c.state.Task(a.task)
-		i := slices.IndexFunc(x.Awaited, func(o scheduler.AwaitedAttempt) bool { return o.Task == a.task && o.Number == a.number })
+		i := slices.IndexFunc(x.Awaited, func(o record.AwaitedAttempt) bool { return o.Task == a.task && o.Number == a.number })
 		kept := t.LiveAttempt(a.number) != nil
 		switch _, awaitsStretch := left[stretchedID]; {
 		case kept && awaitsStretch && c.isInStretch(t):
@@ -235,7 +235,7 @@ func (c *checker) endSilence(worker string) {
 }
 
 // followReturn follows an accepted WorkerHeard.
-func (c *checker) followReturn(x *scheduler.WorkerHeard) {
+func (c *checker) followReturn(x *record.WorkerHeard) {
 	c.endSilence(x.Worker)
 	c.waits.limits[workerLife{x.Worker, x.Incarnation}] = time.Duration(x.Patience)
 	for _, a := range x.Resent {
@@ -279,11 +279,11 @@ func (c *checker) checkPatience() {
 	}
 }
 
-func (c *checker) follows(t *scheduler.TaskRecord) bool {
+func (c *checker) follows(t *record.Task) bool {
 	if t.InAdvance() {
 		return c.state.Head(t.Namespaces()[0]) != t
 	}
 	return t.Home() != "" && c.state.Head(t.Namespace) != t
 }
 
-func (c *checker) isInStretch(t *scheduler.TaskRecord) bool { return c.state.DraftOf(t).Stretch != 0 }
+func (c *checker) isInStretch(t *record.Task) bool { return c.state.DraftOf(t).Stretch != 0 }

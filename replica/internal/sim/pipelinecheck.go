@@ -11,7 +11,7 @@ import (
 
 	"farm/internal/api"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // expectedStage is the model of a job in a pipeline. It knows inputs, and nothing of batches.
@@ -20,7 +20,7 @@ type expectedStage struct {
 	created int64
 	number  int // position in the order of creation
 	earlier []*expectedStage
-	uses    []scheduler.Use // of each earlier job
+	uses    []record.Use // of each earlier job
 	inputs  uint64
 	want    []string // results of a plain loop
 
@@ -61,7 +61,7 @@ func (c *checker) keptStages() (list []*expectedStage) {
 }
 
 // commitToPipelines is commit for the plans with pipelines.
-func (c *checker) commitToPipelines(index uint64, now int64, cmds []scheduler.Command) uint64 {
+func (c *checker) commitToPipelines(index uint64, now int64, cmds []record.Command) uint64 {
 	var restarted *reloadedState
 	if index%reloadEvery == 0 {
 		restarted = c.reloaded()
@@ -76,7 +76,7 @@ func (c *checker) commitToPipelines(index uint64, now int64, cmds []scheduler.Co
 		if c.w.tracing {
 			c.w.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, r)))
 		}
-		if r.Code == scheduler.OK {
+		if r.Code == record.OK {
 			c.followStageCommand(cmd)
 		}
 		c.followStageEffects()
@@ -95,7 +95,7 @@ func (c *checker) markOverdue() {
 	needed := map[*expectedStage]bool{}
 	for _, x := range c.newestFirst() {
 		finished := c.state.Job(x.ID).Finished
-		isOld := finished != 0 && c.clock-finished >= scheduler.RetentionAfterJob
+		isOld := finished != 0 && c.clock-finished >= record.RetentionAfterJob
 		if isOld && !needed[x] {
 			x.isOverdue = true
 		} else if !x.succeeded {
@@ -116,15 +116,15 @@ func (x *expectedStage) mayLackTasks() bool {
 	return x.isOverdue || (!x.succeeded && slices.ContainsFunc(x.earlier, (*expectedStage).mayLackTasks))
 }
 
-func (c *checker) followStageCommand(cmd scheduler.Command) {
+func (c *checker) followStageCommand(cmd record.Command) {
 	switch x := cmd.(type) {
-	case *scheduler.OpenJob:
+	case *record.OpenJob:
 		c.addStage(x)
-	case *scheduler.CancelJob:
+	case *record.CancelJob:
 		if stage := c.stage(x.ID); stage != nil {
 			stage.wasGivenUp = true
 		}
-	case *scheduler.RemoveJob:
+	case *record.RemoveJob:
 		if stage := c.stage(x.ID); stage != nil {
 			c.w.stats.removed++
 			c.stageWent(stage)
@@ -133,7 +133,7 @@ func (c *checker) followStageCommand(cmd scheduler.Command) {
 }
 
 // addStage computes the results of a new job with a plain loop.
-func (c *checker) addStage(open *scheduler.OpenJob) {
+func (c *checker) addStage(open *record.OpenJob) {
 	var spec api.JobSpec
 	var p Plan
 	if proto.Unmarshal(open.Body, &spec) != nil || p.parseLine(strings.Fields(spec.Source)) != nil {
@@ -142,7 +142,7 @@ func (c *checker) addStage(open *scheduler.OpenJob) {
 	x := &expectedStage{Event: p.Events[0], created: c.state.Job(open.ID).Created, inputs: uint64(p.Events[0].N), lacked: map[uint64]bool{}}
 	for _, e := range open.Earlier {
 		x.earlier, x.uses = append(x.earlier, c.stage(e.ID)), append(x.uses, e.Use)
-		if e.Use == scheduler.FromEach {
+		if e.Use == record.FromEach {
 			x.inputs = c.stage(e.ID).inputs
 		}
 	}
@@ -150,11 +150,11 @@ func (c *checker) addStage(open *scheduler.OpenJob) {
 		var products []string
 		for i, earlier := range x.earlier {
 			switch x.uses[i] {
-			case scheduler.FromEach:
+			case record.FromEach:
 				products = append(products, earlier.want[position])
-			case scheduler.FromAll:
+			case record.FromAll:
 				products = append(products, earlier.want...)
-			case scheduler.AfterAll:
+			case record.AfterAll:
 			}
 		}
 		x.want = append(x.want, stageResult(x.Key, position, products))
@@ -174,9 +174,9 @@ func (c *checker) followStageEffects() {
 		e := &effects[i]
 		c.effects = appendEffect(c.effects, e)
 		switch {
-		case e.Kind == scheduler.JobEnded:
+		case e.Kind == record.JobEnded:
 			c.stageEnded(e.Job)
-		case e.Kind == scheduler.TaskEnded && e.Task.FoldOf == "" && e.Task.State.Final():
+		case e.Kind == record.TaskEnded && e.Task.FoldOf == "" && e.Task.State.Final():
 			c.inputsEnded(e.Task)
 		}
 	}
@@ -203,7 +203,7 @@ func (c *checker) stageWent(x *expectedStage) {
 }
 
 // inputsEnded checks the inputs of a task that became final.
-func (c *checker) inputsEnded(t *scheduler.TaskRecord) {
+func (c *checker) inputsEnded(t *record.Task) {
 	x, v, span := c.stage(t.Job), apiconv.Task(t), t.InputSpan()
 	c.lastEnd = c.w.now
 	c.w.stats.Tasks++
@@ -243,7 +243,7 @@ func (c *checker) checkResult(x *expectedStage, position uint64, result string) 
 		c.w.fail("stage", "input %d of job %s has the result %s, but a plain loop gives %s", position, x.ID, result, x.want[position])
 	}
 	for i, earlier := range x.earlier {
-		hasProduct := x.uses[i] == scheduler.FromEach && earlier.ends[position] == hasResult
+		hasProduct := x.uses[i] == record.FromEach && earlier.ends[position] == hasResult
 		if !earlier.succeeded && !hasProduct {
 			c.w.fail("stage", "input %d of job %s has a result before job %s permits it", position, x.ID, earlier.ID)
 		}
@@ -254,7 +254,7 @@ func (c *checker) checkSkip(x *expectedStage, position uint64) {
 	c.w.stats.skipped++
 	for i, earlier := range x.earlier {
 		hasCause := earlier.hasStumbled
-		if x.uses[i] == scheduler.FromEach {
+		if x.uses[i] == record.FromEach {
 			hasCause = earlier.lacked[position]
 		}
 		if hasCause {
@@ -265,7 +265,7 @@ func (c *checker) checkSkip(x *expectedStage, position uint64) {
 }
 
 // stageEnded compares what clients see of a job with the ends of its inputs.
-func (c *checker) stageEnded(j *scheduler.Job) {
+func (c *checker) stageEnded(j *record.Job) {
 	x, v := c.stage(j.ID), apiconv.Job(j)
 	c.lastEnd = c.w.now
 	count := map[inputEnd]uint64{}
@@ -347,7 +347,7 @@ func (c *checker) unfinishedStages() (out []string) {
 func (c *checker) checkPipelineRemovals() {
 	r := c.reloaded()
 	for _, x := range c.newestFirst() {
-		if result := r.state.Step(&scheduler.RemoveJob{ID: x.ID}); result.Code != scheduler.OK {
+		if result := r.state.Step(&record.RemoveJob{ID: x.ID}); result.Code != record.OK {
 			c.w.fail("stage", "job %s cannot be removed: %+v", x.ID, result)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file has the plans with pipelines, and their clients. pipelinework.go has what the workers do, and pipelinecheck.go the model.
@@ -33,7 +33,7 @@ const opCommand = "command"
 
 const commandNeed = "kind:" + string(kinds.Command)
 
-var uses = map[string]scheduler.Use{"each": scheduler.FromEach, "all": scheduler.FromAll, "after": scheduler.AfterAll}
+var uses = map[string]record.Use{"each": record.FromEach, "all": record.FromAll, "after": record.AfterAll}
 
 // drawPipelines generates a pipeline, and repeats it with edits.
 func drawPipelines(seed uint64) *Plan {
@@ -133,7 +133,7 @@ func (w *world) injectForPipelines(e *Event) {
 	case doRetryJob:
 		w.retryPipeline(e.ID, false, func() {})
 	case doRemoveJob:
-		w.askOnce(&scheduler.RemoveJob{ID: e.ID}, func(bool) {})
+		w.askOnce(&record.RemoveJob{ID: e.ID}, func(bool) {})
 	case doBreak:
 		w.pipelines.breaks = append(w.pipelines.breaks, e)
 	case doLeap:
@@ -142,7 +142,7 @@ func (w *world) injectForPipelines(e *Event) {
 }
 
 // askOnce gives a command to the leader, and calls then once: after the answer, or without one when the client gives up.
-func (w *world) askOnce(cmd scheduler.Command, then func(answered bool)) {
+func (w *world) askOnce(cmd record.Command, then func(answered bool)) {
 	isOver := false
 	end := func(answered bool) {
 		if !isOver {
@@ -152,7 +152,7 @@ func (w *world) askOnce(cmd scheduler.Command, then func(answered bool)) {
 	}
 	w.after(retryAfter, func() { end(false) })
 	if n := w.leader; n != nil {
-		n.propose(cmd, func(_ scheduler.Result, err error) {
+		n.propose(cmd, func(_ record.Result, err error) {
 			if err == nil && !w.messageLost() {
 				w.after(n.messageDelay(), func() { end(true) })
 			}
@@ -169,10 +169,10 @@ func (w *world) openStage(e *Event, tries int) {
 		w.continueStage(e.ID)
 		return
 	}
-	c := &scheduler.OpenJob{ID: e.ID, Body: mustMarshal(&api.JobSpec{Source: e.String()}), Fold: e.NS, Ordered: e.NS != ""}
+	c := &record.OpenJob{ID: e.ID, Body: mustMarshal(&api.JobSpec{Source: e.String()}), Fold: e.NS, Ordered: e.NS != ""}
 	for _, link := range splitList(e.After) {
 		use, job, _ := strings.Cut(link, "/")
-		c.Earlier = append(c.Earlier, scheduler.EarlierJob{ID: job, Use: uses[use]})
+		c.Earlier = append(c.Earlier, record.EarlierJob{ID: job, Use: uses[use]})
 	}
 	w.askOnce(c, func(bool) { w.after(time.Duration(tries)*5*time.Millisecond, func() { w.openStage(e, tries+1) }) })
 }
@@ -202,7 +202,7 @@ func (w *world) continueStage(id string) {
 	case j.Inputs < x.inputs:
 		w.askOnce(w.batchOf(x, j.Inputs), next)
 	default:
-		w.askOnce(&scheduler.SealJob{ID: id, Total: j.Total, Inputs: x.inputs}, next)
+		w.askOnce(&record.SealJob{ID: id, Total: j.Total, Inputs: x.inputs}, next)
 	}
 }
 
@@ -215,7 +215,7 @@ func (x *expectedStage) batchSize(first uint64) uint64 {
 }
 
 // batchOf returns the submission that begins at a position.
-func (w *world) batchOf(x *expectedStage, first uint64) *scheduler.Submit {
+func (w *world) batchOf(x *expectedStage, first uint64) *record.Submit {
 	id := fmt.Sprint(x.ID, ".", first)
 	work := &api.Work{First: first, Divisible: true, Inputs: make([][]byte, x.batchSize(first))}
 	work.Automatic = x.Op == opBatch && hashOf(x.ID)%2 == 0
@@ -226,7 +226,7 @@ func (w *world) batchOf(x *expectedStage, first uint64) *scheduler.Submit {
 	apiconv.AddMapSpan(w.checker.state, c, work)
 	if x.Op == opCommand {
 		c.Options.Work, c.Options.Needs = string(kinds.Command), []string{commandNeed}
-		c.Options.Fingerprint = &scheduler.WorkFingerprint{Sum: chunk.HashOf(fmt.Append(nil, x.Key, " ", first)), Reuse: true}
+		c.Options.Fingerprint = &record.WorkFingerprint{Sum: chunk.HashOf(fmt.Append(nil, x.Key, " ", first)), Reuse: true}
 	}
 	return c
 }
@@ -249,8 +249,8 @@ type pipelineRetry struct {
 	call *api.RetryJob
 	done func()
 
-	jobs  []*apiconv.Retry     // that are left
-	steps []*scheduler.Replace // that the leader has read
+	jobs  []*apiconv.Retry  // that are left
+	steps []*record.Replace // that the leader has read
 }
 
 func (r *pipelineRetry) begin() {

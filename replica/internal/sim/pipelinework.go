@@ -8,7 +8,7 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // stageResult is the function of each stage. Its result depends on the code, the position and all products.
@@ -29,7 +29,7 @@ func (k *worker) startInStage(x *execution) {
 }
 
 // runBatch fills the report of an attempt. It can yield after any input.
-func (k *worker) runBatch(x *execution, t *scheduler.TaskRecord) {
+func (k *worker) runBatch(x *execution, t *record.Task) {
 	r, stage, span := x.ofStage, k.w.checker.stage(t.Job), t.InputSpan()
 	if x.Assign.MayYield {
 		r.Unstarted = hashOf(fmt.Sprint(x.Task, x.Number)) % uint32(span.Count)
@@ -59,16 +59,16 @@ func (k *worker) runBatch(x *execution, t *scheduler.TaskRecord) {
 }
 
 // productsAt returns the results that an input gets, or the reason why it cannot run.
-func (k *worker) productsAt(t *scheduler.TaskRecord, stage *expectedStage, position uint64) (results []string, failure *api.TaskError) {
+func (k *worker) productsAt(t *record.Task, stage *expectedStage, position uint64) (results []string, failure *api.TaskError) {
 	pipelines := k.w.checker.state.Pipelines
 	for i, e := range pipelines.EarlierOf(t) {
 		from, missing := uint64(0), stage.earlier[i].inputs
 		switch e.Use {
-		case scheduler.FromEach:
+		case record.FromEach:
 			from, missing = position, 1
-		case scheduler.AfterAll:
+		case record.AfterAll:
 			missing = 0
-		case scheduler.FromAll:
+		case record.FromAll:
 		}
 		for p := range pipelines.Products(t, i, from) {
 			if p.Skip != "" {

@@ -3,7 +3,7 @@ package sim
 import (
 	"strings"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file checks that no log entry changes more than a node can hold. It measures the records,
@@ -29,7 +29,7 @@ func (r meteredRecords) Delete(key string) {
 }
 
 // portionOf returns the bytes of one portion, as the manual states them.
-func portionOf(account scheduler.LimitUsage) int {
+func portionOf(account record.LimitUsage) int {
 	const most, part = 4 << 20, 64
 	if account.Max == 0 {
 		return most

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // ---- generated events ----
@@ -44,7 +44,7 @@ func (d *planner) addQueues() {
 		}
 	}
 	for range 1 + rnd.IntN(8) {
-		e := Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doQueue, ID: []string{"q1", "q1", "q2", scheduler.DefaultQueue}[rnd.IntN(4)]}
+		e := Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doQueue, ID: []string{"q1", "q1", "q2", record.DefaultQueue}[rnd.IntN(4)]}
 		e.Op = []string{opPause, opResume, opLimit, opLimit, opKeys, opKeys}[rnd.IntN(6)]
 		switch e.Op {
 		case opLimit, opKeys:
@@ -58,8 +58,8 @@ func (d *planner) addQueues() {
 }
 
 // submitOptions returns the task options of a submit event.
-func (e *Event) submitOptions() *scheduler.TaskOptions {
-	o := &scheduler.TaskOptions{Queue: e.Queue, Key: e.Key, Timing: e.timingOf(), Sharing: e.sharing()}
+func (e *Event) submitOptions() *record.TaskOptions {
+	o := &record.TaskOptions{Queue: e.Queue, Key: e.Key, Timing: e.timingOf(), Sharing: e.sharing()}
 	o.Needs, o.Requires = splitList(e.Needs), e.requirements()
 	o.Unique = parseUnique(e.Unique)
 	if o.None() {
@@ -69,25 +69,25 @@ func (e *Event) submitOptions() *scheduler.TaskOptions {
 }
 
 // parseUnique returns the unique key in Event.Unique, or nil.
-func parseUnique(text string) *scheduler.UniqueKey {
+func parseUnique(text string) *record.UniqueKey {
 	key, long, ok := strings.Cut(text, "/")
 	switch d, err := time.ParseDuration(long); {
 	case !ok:
 		return nil
 	case err == nil:
-		return &scheduler.UniqueKey{Key: key, While: scheduler.WhilePeriod, Period: int64(d)}
+		return &record.UniqueKey{Key: key, While: record.WhilePeriod, Period: int64(d)}
 	case long == "queued":
-		return &scheduler.UniqueKey{Key: key, While: scheduler.WhileQueued}
+		return &record.UniqueKey{Key: key, While: record.WhileQueued}
 	}
-	return &scheduler.UniqueKey{Key: key, While: scheduler.WhileRunning}
+	return &record.UniqueKey{Key: key, While: record.WhileRunning}
 }
 
 // queueCommand returns the command of a queue event.
-func (e *Event) queueCommand() *scheduler.SetQueue {
-	c := &scheduler.SetQueue{Name: e.ID}
-	n, rate := uint32(max(e.N, 0)), scheduler.Rate{}
+func (e *Event) queueCommand() *record.SetQueue {
+	c := &record.SetQueue{Name: e.ID}
+	n, rate := uint32(max(e.N, 0)), record.Rate{}
 	if e.For > 0 {
-		rate = scheduler.Rate{Count: 1, Period: int64(e.For), Burst: uint32(max(e.Try, 0))}
+		rate = record.Rate{Count: 1, Period: int64(e.For), Burst: uint32(max(e.Try, 0))}
 	}
 	switch e.Op {
 	case opPause, opResume:
@@ -113,12 +113,12 @@ type queueLimits struct {
 	paused            bool
 	wasSet            bool // it has had a pause or a limit, or may have
 	most, mostKey     uint32
-	every, everyOfKey scheduler.Rate
+	every, everyOfKey record.Rate
 }
 
 type keyOwner struct {
 	task  *expectedTask
-	while scheduler.While
+	while record.While
 	until int64
 }
 
@@ -134,7 +134,7 @@ func (f *expectedQueues) of(name string) *queueLimits {
 }
 
 // set updates the limits after an accepted SetQueue.
-func (f *expectedQueues) set(c *scheduler.SetQueue) {
+func (f *expectedQueues) set(c *record.SetQueue) {
 	q := f.of(c.Name)
 	q.wasSet = true
 	if c.Paused != nil {
@@ -172,7 +172,7 @@ func (c *checker) checkLimits(k *expectedTask) {
 	}
 }
 
-func (c *checker) checkLimit(id string, most uint32, every scheduler.Rate, belongs func(*expectedTask) bool) {
+func (c *checker) checkLimit(id string, most uint32, every record.Rate, belongs func(*expectedTask) bool) {
 	n := uint32(0)
 	for _, o := range c.tasks { // the order does not matter
 		if o.current != nil && belongs(o) {
@@ -204,27 +204,27 @@ func (h *keyOwner) holds(clock int64) bool {
 	switch {
 	case h == nil:
 		return false
-	case h.while == scheduler.WhilePeriod || h.until > clock: // a parent can pass on its period
+	case h.while == record.WhilePeriod || h.until > clock: // a parent can pass on its period
 		return h.until > clock
-	case h.while == scheduler.WhileQueued:
+	case h.while == record.WhileQueued:
 		return !h.task.started && h.task.final == 0
 	}
 	return h.task.final == 0
 }
 
 // checkUnique checks the result of a submission with a unique key.
-func (c *checker) checkUnique(x *scheduler.Submit, r scheduler.Result) {
+func (c *checker) checkUnique(x *record.Submit, r record.Result) {
 	if x.Options == nil || x.Options.Unique == nil {
 		return
 	}
 	u := x.Options.Unique
 	h := c.queues.owners[u.Key]
 	switch {
-	case r.Code == scheduler.OK && h.holds(c.clock):
+	case r.Code == record.OK && h.holds(c.clock):
 		c.w.fail("unique", "farm accepted task %s, although task %s holds its unique key %s", x.ID, h.task.id, u.Key)
-	case r.Code == scheduler.OK:
+	case r.Code == record.OK:
 		c.queues.owners[u.Key] = &keyOwner{c.tasks[x.ID], u.While, c.clock + u.Period}
-	case r.Code == scheduler.Duplicate && r.Detail != "" && (!h.holds(c.clock) || h.task.id != r.Detail):
+	case r.Code == record.Duplicate && r.Detail != "" && (!h.holds(c.clock) || h.task.id != r.Detail):
 		c.w.fail("unique", "farm refused task %s as a duplicate of %s, which does not hold the unique key %s", x.ID, r.Detail, u.Key)
 	}
 }
@@ -239,6 +239,6 @@ func (c *checker) resumeQueues() {
 		if x := c.w.calls[ask]; x != nil && x.answered {
 			delete(c.w.calls, ask) // so that this is a new call
 		}
-		c.w.callFarm(ask, func() scheduler.Command { return &scheduler.SetQueue{Name: name, Paused: new(bool)} })
+		c.w.callFarm(ask, func() record.Command { return &record.SetQueue{Name: name, Paused: new(bool)} })
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A step has many numbers that only follow from its records, and most of its phases last for one
@@ -30,7 +31,7 @@ func (c *checker) reloaded() *reloadedState {
 }
 
 // compareReloaded applies the present entry to a state that was loaded before it.
-func (c *checker) compareReloaded(r *reloadedState, cmds []scheduler.Command) {
+func (c *checker) compareReloaded(r *reloadedState, cmds []record.Command) {
 	r.state.Advance(c.clock)
 	for _, cmd := range cmds {
 		r.state.Step(cmd)

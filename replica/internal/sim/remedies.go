@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/problem"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file has what the operator does about each piece of advice in a status, a refusal or a remark.
@@ -15,10 +15,10 @@ import (
 // advice is a text of farm, with its subject.
 type advice struct {
 	text    string
-	kind    problem.Kind      // of a problem
-	subject string            // of a problem, or the step of a refusal
-	task    string            // the example of a problem, or the task of a refusal or remark
-	refused scheduler.Command // of a refusal
+	kind    problem.Kind   // of a problem
+	subject string         // of a problem, or the step of a refusal
+	task    string         // the example of a problem, or the task of a refusal or remark
+	refused record.Command // of a refusal
 }
 
 // remedy is one way to follow the texts that contain its words.
@@ -90,21 +90,21 @@ func (o *operator) follow(a advice) {
 }
 
 // readRefusal follows the advice after the colon of a refusal.
-func (o *operator) readRefusal(cmd scheduler.Command, detail string) {
+func (o *operator) readRefusal(cmd record.Command, detail string) {
 	a := advice{refused: cmd}
 	_, a.text, _ = strings.Cut(detail, ": ")
 	switch x := cmd.(type) {
-	case *scheduler.Retry:
+	case *record.Retry:
 		a.task = x.ID
-	case *scheduler.Cancel:
+	case *record.Cancel:
 		a.task = x.ID
-	case *scheduler.PurgeTask:
+	case *record.PurgeTask:
 		a.task = x.ID
-	case *scheduler.RemoveTask:
+	case *record.RemoveTask:
 		a.task = x.ID
-	case *scheduler.ChangeStep:
+	case *record.ChangeStep:
 		a.subject = x.ID
-	case *scheduler.Replace:
+	case *record.Replace:
 		a.task = x.Task
 	}
 	if isRemoved := a.task != "" && o.tasks[a.task] == nil; !isRemoved {
@@ -128,16 +128,16 @@ func (o *operator) removeUnconfirmed(advice) {
 // remove leaves the tasks of clients to checkRemovedFailures, because a repeated call would create them again.
 func (o *operator) remove(a advice) {
 	if k := o.findCall(a.task); k != nil && k.call.sender != "" {
-		o.send(&scheduler.PurgeTask{ID: a.task})
+		o.send(&record.PurgeTask{ID: a.task})
 	}
 }
 
-func (o *operator) retry(a advice) { o.send(&scheduler.Retry{ID: a.task, Request: o.nextCallName()}) }
+func (o *operator) retry(a advice) { o.send(&record.Retry{ID: a.task, Request: o.nextCallName()}) }
 
 // cancel spares the tasks of effects, because checkEffects expects each of them.
 func (o *operator) cancel(a advice) {
 	if k := o.tasks[a.task]; k == nil || k.work.op != opEffect {
-		o.send(&scheduler.Cancel{ID: a.task})
+		o.send(&record.Cancel{ID: a.task})
 	}
 }
 
@@ -159,12 +159,12 @@ func (o *operator) endWait(a advice) {
 
 func (o *operator) cancelIdleJob(a advice) {
 	if a.kind == problem.Job {
-		o.send(&scheduler.CancelJob{ID: a.subject})
+		o.send(&record.CancelJob{ID: a.subject})
 	}
 }
 
 func (o *operator) resumeQueue(a advice) {
-	o.send(&scheduler.SetQueue{Name: a.argumentOf("farm queue resume"), Paused: new(false)})
+	o.send(&record.SetQueue{Name: a.argumentOf("farm queue resume"), Paused: new(false)})
 }
 
 func (o *operator) drainWorker(a advice) {
@@ -172,7 +172,7 @@ func (o *operator) drainWorker(a advice) {
 }
 
 func (o *operator) stopWorker(a advice) {
-	o.send(&scheduler.OrderWorker{Worker: a.argumentOf("farm worker stop"), Order: scheduler.OrderStop})
+	o.send(&record.OrderWorker{Worker: a.argumentOf("farm worker stop"), Order: record.OrderStop})
 }
 
 func (o *operator) endDrains(advice) {
@@ -239,10 +239,10 @@ func (o *operator) retryJob(a advice) {
 // force repeats a refused change of a deployment with --force.
 func (o *operator) force(a advice) {
 	switch x := a.refused.(type) {
-	case *scheduler.RemoveDeployment:
-		o.send(&scheduler.RemoveDeployment{Pattern: x.Pattern, Force: true})
-	case *scheduler.Deploy:
-		versions := []scheduler.Deployment{x.Deployment}
+	case *record.RemoveDeployment:
+		o.send(&record.RemoveDeployment{Pattern: x.Pattern, Force: true})
+	case *record.Deploy:
+		versions := []record.Deployment{x.Deployment}
 		for i := range x.Others {
 			versions = append(versions, x.Others[i].Deployment)
 		}

@@ -11,7 +11,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/resources"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file covers tasks that ask for resources or state a duration, and the offers and lifetimes of workers.
@@ -39,8 +39,8 @@ func (d *planner) addResources() {
 }
 
 // requirements returns the requirements of a submit event, or nil.
-func (e *Event) requirements() *scheduler.Requirements {
-	var r scheduler.Requirements
+func (e *Event) requirements() *record.Requirements {
+	var r record.Requirements
 	var gpus uint32
 	if _, err := fmt.Sscanf(e.Asks, "%d/%d/%d/%d", &r.CPUs, &r.Memory, &gpus, &r.Duration); err != nil {
 		return nil
@@ -79,7 +79,7 @@ func (k *worker) offer(h *api.Hello) {
 }
 
 // offerIn returns the offer of a worker for its registration.
-func (n *node) offerIn(h *api.Hello) scheduler.Offer {
+func (n *node) offerIn(h *api.Hello) record.Offer {
 	return apiconv.Offer(h, n.logTime())
 }
 
@@ -120,14 +120,14 @@ func (c *checker) checkBooking(k *expectedTask, worker string, units int, more b
 }
 
 // couldRun reports whether a worker could run a task if it were empty.
-func (c *checker) couldRun(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
+func (c *checker) couldRun(w *record.Worker, t *record.Task) bool {
 	return !w.Drain && !w.Silent() && w.Slots > 0 && c.suits(w, t)
 }
 
 // suits reports whether a worker has the labels, handlers, resources and lifetime for a task.
-func (c *checker) suits(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
+func (c *checker) suits(w *record.Worker, t *record.Task) bool {
 	const margin = int64(time.Second)
-	o := cmp.Or(t.Options, &scheduler.TaskOptions{})
+	o := cmp.Or(t.Options, &record.TaskOptions{})
 	lacks := slices.ContainsFunc(o.Needs, func(need string) bool { return !c.meets(w.ID, need, true) })
 	if r := o.Requires; r != nil {
 		lacks = lacks || !w.Offer.Covers(r.Amounts) || r.Duration > 0 && w.Offer.Ends != 0 && c.clock+r.Duration+margin > w.Offer.Ends
@@ -138,13 +138,13 @@ func (c *checker) suits(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
 // checkPassing checks that later tasks cannot pass the oldest requirement for ever. Among the workers that are large enough,
 // one of those that will be empty first must have got no task in this step. So the time at which its task starts
 // at the latest never rises.
-func (c *checker) checkPassing(effects []scheduler.Effect) {
+func (c *checker) checkPassing(effects []record.Effect) {
 	large := c.oldestWithRequirement()
 	if large == nil || c.avoidsWorkers(c.tasks[large.ID]) {
 		return
 	}
 	// Tasks without counted resources do not delay a requirement for such resources.
-	hinders := func(t *scheduler.TaskRecord) bool {
+	hinders := func(t *record.Task) bool {
 		if c.tasks[t.ID].pool != nil {
 			return false
 		}
@@ -152,9 +152,9 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 	}
 	refilled := map[string][]string{} // the new tasks of each worker
 	for _, e := range effects {
-		if e.Kind == scheduler.Assigned && c.startsBefore(e.Task, large) {
+		if e.Kind == record.Assigned && c.startsBefore(e.Task, large) {
 			return
-		} else if e.Kind == scheduler.Assigned && hinders(e.Task) {
+		} else if e.Kind == record.Assigned && hinders(e.Task) {
 			refilled[e.Worker] = append(refilled[e.Worker], e.Task.ID)
 		}
 	}
@@ -187,7 +187,7 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 }
 
 // startsBefore compares two waiting tasks. Farm raises some priorities by itself, as for subtasks in a full farm.
-func (c *checker) startsBefore(t, other *scheduler.TaskRecord) bool {
+func (c *checker) startsBefore(t, other *record.Task) bool {
 	if t.Priority != other.Priority {
 		return t.Priority > other.Priority
 	}
@@ -196,13 +196,13 @@ func (c *checker) startsBefore(t, other *scheduler.TaskRecord) bool {
 
 // oldestWithRequirement returns the oldest queued task with requirements and the highest priority, if only capacity keeps it
 // from starting, now and after the previous step. Otherwise it returns nil, also if keys may take turns before it.
-func (c *checker) oldestWithRequirement() *scheduler.TaskRecord {
-	var oldest *scheduler.TaskRecord
+func (c *checker) oldestWithRequirement() *record.Task {
+	var oldest *record.Task
 	waited := false
 	for _, k := range c.asking {
 		before, t := k.waitingAfter, c.state.Task(k.id)
 		k.waitingAfter = 0
-		if k.final != 0 || t.State != scheduler.Queued {
+		if k.final != 0 || t.State != record.Queued {
 			continue
 		}
 		q := c.queues.of(k.queue)

@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // addLateReturns lets all workers of a third of the plans be away for longer than a lease. They return at almost the same
@@ -41,11 +41,11 @@ func (d *planner) addLateReturns() {
 }
 
 // drainCommand returns the command with which an operator drains a worker or ends its drain.
-func drainCommand(worker string, drain bool) scheduler.Command {
+func drainCommand(worker string, drain bool) record.Command {
 	if drain {
-		return &scheduler.OrderWorker{Worker: worker, Order: scheduler.OrderDrain}
+		return &record.OrderWorker{Worker: worker, Order: record.OrderDrain}
 	}
-	return &scheduler.OrderWorker{Worker: worker, Order: scheduler.OrderUse}
+	return &record.OrderWorker{Worker: worker, Order: record.OrderUse}
 }
 
 // obeyStop ends the worker if it hears on its stream that it was stopped. A supervisor starts it again.
@@ -108,8 +108,8 @@ func (c *checker) mustContinue(id attemptID) bool {
 }
 
 // checkReturn checks that the lost attempts of a worker continue when it registers, and forgets the others.
-func (c *checker) checkReturn(x *scheduler.WorkerUp, r scheduler.Result) {
-	if r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
+func (c *checker) checkReturn(x *record.WorkerUp, r record.Result) {
+	if r.Code != record.OK && r.Code != record.Duplicate {
 		return
 	}
 	if c.returns.stopped[workerLife{x.Worker, x.Incarnation}] {
@@ -120,10 +120,10 @@ func (c *checker) checkReturn(x *scheduler.WorkerUp, r scheduler.Result) {
 		if t == nil { // its loop has dropped the stretch
 			continue
 		}
-		if id.worker != x.Worker || id.incarnation != x.Incarnation || t.State == scheduler.Running && t.Attempt == id.number {
+		if id.worker != x.Worker || id.incarnation != x.Incarnation || t.State == record.Running && t.Attempt == id.number {
 			continue
 		}
-		if !slices.Contains(x.Held, scheduler.AttemptRef{Task: task, Number: id.number}) {
+		if !slices.Contains(x.Held, record.AttemptRef{Task: task, Number: id.number}) {
 			continue
 		}
 		if c.mustContinue(id) {
@@ -134,7 +134,7 @@ func (c *checker) checkReturn(x *scheduler.WorkerUp, r scheduler.Result) {
 }
 
 // checkResumed checks an attempt that continues, and makes it the current one again.
-func (c *checker) checkResumed(e *scheduler.Effect) {
+func (c *checker) checkResumed(e *record.Effect) {
 	id := attemptID{e.Worker, e.Incarnation, e.Task.ID, e.Attempt}
 	x, k := c.returns.lost[id.task], c.tasks[id.task]
 	switch {
@@ -151,9 +151,9 @@ func (c *checker) checkResumed(e *scheduler.Effect) {
 	c.checkTurn(k)
 	k.current, k.couldSee, k.expectedRace = &id, couldSee, expectedRace{}
 	q := c.queues.of(k.queue)
-	c.checkLimit(k.queue, q.most, scheduler.Rate{}, func(o *expectedTask) bool { return o.queue == k.queue })
+	c.checkLimit(k.queue, q.most, record.Rate{}, func(o *expectedTask) bool { return o.queue == k.queue })
 	if k.key != "" {
-		c.checkLimit(k.queue+"/"+k.key, q.mostKey, scheduler.Rate{}, func(o *expectedTask) bool { return o.queue == k.queue && o.key == k.key })
+		c.checkLimit(k.queue+"/"+k.key, q.mostKey, record.Rate{}, func(o *expectedTask) bool { return o.queue == k.queue && o.key == k.key })
 	}
 	c.checkJobLimit(k)
 	c.w.stats.Continued++
@@ -177,9 +177,9 @@ func (k *worker) checkVoided(l *link, instructions []*api.Instruction) {
 }
 
 // followOrder follows an accepted OrderWorker.
-func (c *checker) followOrder(x *scheduler.OrderWorker, b priorState) {
-	if x.Order != scheduler.OrderStop {
-		drain := x.Order == scheduler.OrderDrain
+func (c *checker) followOrder(x *record.OrderWorker, b priorState) {
+	if x.Order != record.OrderStop {
+		drain := x.Order == record.OrderDrain
 		c.returns.drained[x.Worker], c.expectedWorkers[x.Worker].drain = drain, drain
 		c.returns.endsWait[x.Worker] = drain && c.waits.silent[x.Worker] != nil
 		return
@@ -196,6 +196,6 @@ func (c *checker) followOrder(x *scheduler.OrderWorker, b priorState) {
 }
 
 // drainEndsWait reports whether farm need not wait for a worker because of a drain.
-func (c *checker) drainEndsWait(w *scheduler.Worker) bool {
+func (c *checker) drainEndsWait(w *record.Worker) bool {
 	return c.expectedWorkers[w.ID].drain && (!c.returns.drained[w.ID] || w.Silent() && c.returns.endsWait[w.ID])
 }

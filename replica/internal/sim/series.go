@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file generates and checks series: transactions with the same namespaces that follow each other on a worker.
@@ -86,7 +86,7 @@ func (k *expectedTask) slot() string {
 }
 
 // joinSeries checks the start of a transaction that farm has assigned in advance, and does nothing for other attempts.
-func (c *checker) joinSeries(k *expectedTask, e *scheduler.Effect) {
+func (c *checker) joinSeries(k *expectedTask, e *record.Effect) {
 	k.series, k.inAdvance = "", e.Task.InAdvance() && e.Task.Attempt == e.Attempt
 	if !k.inAdvance {
 		return
@@ -115,7 +115,7 @@ func (k *expectedTask) inSeriesWith(o *expectedTask) bool {
 
 // checkAdvanceReport checks that an accepted report of a transaction that was assigned in advance is based on the
 // committed contents. That also holds for a failure.
-func (c *checker) checkAdvanceReport(k *expectedTask, x *scheduler.Complete) {
+func (c *checker) checkAdvanceReport(k *expectedTask, x *record.Complete) {
 	if !k.inAdvance {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
 	"farm/replica/apiconv"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file generates and runs transactions, waits and messages. sharingcheck.go has their checks.
@@ -103,13 +103,13 @@ func (d *planner) addSharer(at time.Duration) {
 }
 
 // sharing returns the imports that a submit event declares, or nil.
-func (e *Event) sharing() *scheduler.Sharing {
+func (e *Event) sharing() *record.Sharing {
 	if e.Reads+e.Writes == "" || e.Omits == omitImports {
 		return nil
 	}
-	x := &scheduler.Sharing{}
+	x := &record.Sharing{}
 	for _, name := range slices.Sorted(slices.Values(letters(e.Reads + e.Writes))) {
-		x.Imports = append(x.Imports, scheduler.Import{Name: name, Written: e.Omits != omitWrites && strings.Contains(e.Writes, name)})
+		x.Imports = append(x.Imports, record.Import{Name: name, Written: e.Omits != omitWrites && strings.Contains(e.Writes, name)})
 	}
 	return x
 }
@@ -141,17 +141,17 @@ func moneyIn(items map[string]string) int {
 }
 
 // transfer returns the writes of a task: the first of the namespaces pays all others.
-func (c contents) transfer(task, names string) (writes []scheduler.Write) {
+func (c contents) transfer(task, names string) (writes []record.Write) {
 	for i, name := range letters(names) {
 		amount := int(1 + hashOf(task)%9)
 		if i == 0 {
 			amount *= 1 - len(names)
 		}
 		d := changeOf(opAppend, task, c[name])
-		d.Put = append(d.Put, scheduler.Item{Key: "money", Value: fmt.Append(nil, moneyIn(c[name])+amount)})
-		writes = append(writes, scheduler.Write{Namespace: name, Delta: d})
+		d.Put = append(d.Put, record.Item{Key: "money", Value: fmt.Append(nil, moneyIn(c[name])+amount)})
+		writes = append(writes, record.Write{Namespace: name, Delta: d})
 	}
-	slices.SortFunc(writes, func(a, b scheduler.Write) int { return strings.Compare(a.Namespace, b.Namespace) })
+	slices.SortFunc(writes, func(a, b record.Write) int { return strings.Compare(a.Namespace, b.Namespace) })
 	return writes
 }
 
@@ -171,10 +171,10 @@ func (w *world) readCommitted(k work) view {
 }
 
 // commitCommand returns the command of a client's transaction.
-func (w *world) commitCommand(e *Event) *scheduler.Submit {
+func (w *world) commitCommand(e *Event) *record.Submit {
 	v := w.readCommitted(e.work())
 	w.checker.bank.commits[e.ID] = clientCommit{e.work(), v.fingerprint()}
-	return (&scheduler.Access{Reads: apiconv.Stamps(v.stamps), Writes: v.transfer(e.ID, e.Writes)}).CommitTask(e.ID)
+	return (&record.Access{Reads: apiconv.Stamps(v.stamps), Writes: v.transfer(e.ID, e.Writes)}).CommitTask(e.ID)
 }
 
 // viewOf returns the namespaces with which an attempt starts.

@@ -5,19 +5,19 @@ import (
 	"slices"
 	"strings"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // bank is the checker's knowledge of transactions and money.
 type bank struct {
 	total    int                     // expected money of all accounts
-	balances map[scheduler.Stamp]int // cache of the money in the state
+	balances map[record.Stamp]int    // cache of the money in the state
 	sharers  []*expectedTask         // tasks whose work shares, in the order of submission
 	commits  map[string]clientCommit // by task ID
 }
 
 func newBank() bank {
-	return bank{balances: map[scheduler.Stamp]int{}, commits: map[string]clientCommit{}}
+	return bank{balances: map[record.Stamp]int{}, commits: map[string]clientCommit{}}
 }
 
 // clientCommit is a transaction that a client has computed.
@@ -66,14 +66,14 @@ func (k *expectedTask) addImport(name string, written bool) {
 }
 
 // addImports records the imports of a submission.
-func (c *checker) addImports(k *expectedTask, x *scheduler.Submit) {
+func (c *checker) addImports(k *expectedTask, x *record.Submit) {
 	if x.Options == nil || x.Options.Sharing == nil {
 		return
 	}
 	for _, im := range x.Options.Sharing.Imports {
 		k.addImport(im.Name, im.Written)
 	}
-	if x.Kind == scheduler.Commit {
+	if x.Kind == record.Commit {
 		k.work, k.saw = c.bank.commits[x.ID].work, c.bank.commits[x.ID].saw
 	}
 }
@@ -98,7 +98,7 @@ func (c *checker) needsPlace(k *expectedTask, name string) bool {
 		return false
 	}
 	d := c.namespace(name)
-	return (written || k.conflicts >= scheduler.MaxConflicts) && d.version() > 0 && d.createdAfter < k.number
+	return (written || k.conflicts >= record.MaxConflicts) && d.version() > 0 && d.createdAfter < k.number
 }
 
 // checkTurn checks that a task that starts is not blocked, and that it overtakes no task in a line
@@ -136,14 +136,14 @@ func (c *checker) recordStranded() {
 }
 
 // isStranded reports whether a task is a transaction that has left its lines for lack of a worker.
-func (c *checker) isStranded(t *scheduler.TaskRecord) bool {
-	if !t.IsTransaction() || t.State != scheduler.Queued || t.Kind != scheduler.Run {
+func (c *checker) isStranded(t *record.Task) bool {
+	if !t.IsTransaction() || t.State != record.Queued || t.Kind != record.Run {
 		return false
 	}
-	return !slices.ContainsFunc(c.state.Workers(), func(w *scheduler.Worker) bool { return c.couldRun(w, t) })
+	return !slices.ContainsFunc(c.state.Workers(), func(w *record.Worker) bool { return c.couldRun(w, t) })
 }
 
-func isHandler(name string) bool { return strings.HasPrefix(name, scheduler.NeedHandler) }
+func isHandler(name string) bool { return strings.HasPrefix(name, record.NeedHandler) }
 
 // isAheadOf reports whether k is certainly ahead of another task in the lines that they share.
 func (k *expectedTask) isAheadOf(o *expectedTask) bool {
@@ -157,18 +157,18 @@ func (k *expectedTask) isAheadOf(o *expectedTask) bool {
 }
 
 // followSharedReport follows an accepted report that is not a failure.
-func (c *checker) followSharedReport(k *expectedTask, x *scheduler.Complete, b priorState) {
+func (c *checker) followSharedReport(k *expectedTask, x *record.Complete, b priorState) {
 	k.saw = x.Cause
 	t := c.state.Task(k.id)
 	switch {
-	case t.State == scheduler.Succeeded:
+	case t.State == record.Succeeded:
 		c.addChildren(k)
 		return
 	case t.Failures != b.failed && k.work.op != opOverdraw && len(k.uses()) > 0:
 		c.w.fail("blame", "a valid report of task %s counts as a failure: %q", k.id, t.Causes)
 	case t.State.Final():
 		return
-	case x.Status == scheduler.Blocked && !b.outdated:
+	case x.Status == record.Blocked && !b.outdated:
 		if k.saw != c.contentsFor(k).fingerprint() {
 			c.w.fail("wake", "task %s waits because of contents that are not the current ones", k.id)
 		}
@@ -176,7 +176,7 @@ func (c *checker) followSharedReport(k *expectedTask, x *scheduler.Complete, b p
 		return
 	case !slices.ContainsFunc(k.uses(), func(name string) bool { return !c.needsPlace(k, name) }):
 		c.w.fail("starve", "task %s runs again, although it has a place in all of its namespaces", k.id)
-	case x.Status != scheduler.Incomplete && len(k.imports) > 0:
+	case x.Status != record.Incomplete && len(k.imports) > 0:
 		k.conflicts++
 	}
 	c.w.stats.Reruns++

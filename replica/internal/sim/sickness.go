@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file covers workers on which attempts fail although the tasks are good.
@@ -102,7 +102,7 @@ func (k *worker) sickReport(x *execution) attempts.Report {
 // ---- checks ----
 
 // mishaps has the statuses of attempts that have gone wrong and may be repeated.
-var mishaps = []scheduler.Status{scheduler.Failure, scheduler.Unfit, scheduler.Disturbed}
+var mishaps = []record.Status{record.Failure, record.Unfit, record.Disturbed}
 
 // expectedSetbacks describes the attempts of a live task that have gone wrong.
 type expectedSetbacks struct {
@@ -111,8 +111,8 @@ type expectedSetbacks struct {
 }
 
 // followMishap checks the accepted report of an attempt. The task had the given number of failures before it.
-func (c *checker) followMishap(k *expectedTask, x *scheduler.Complete, failures uint32) {
-	if x.Status == scheduler.Elsewhere {
+func (c *checker) followMishap(k *expectedTask, x *record.Complete, failures uint32) {
+	if x.Status == record.Elsewhere {
 		c.followElsewhere(k, x, failures)
 	}
 	if !slices.Contains(mishaps, x.Status) {
@@ -120,18 +120,18 @@ func (c *checker) followMishap(k *expectedTask, x *scheduler.Complete, failures 
 	}
 	k.hasMishap = true
 	k.unfitOn = slices.DeleteFunc(k.unfitOn, func(id string) bool { return id == x.Worker })
-	if x.Status != scheduler.Failure {
+	if x.Status != record.Failure {
 		c.checkFault(k, c.state.Task(k.id), x, failures)
 	}
 }
 
 // checkFault checks that a fault of a worker counts as a failure exactly if all suitable workers are unfit.
-func (c *checker) checkFault(k *expectedTask, t *scheduler.TaskRecord, x *scheduler.Complete, failures uint32) {
+func (c *checker) checkFault(k *expectedTask, t *record.Task, x *record.Complete, failures uint32) {
 	c.w.stats.Faulted++
 	counts := false
-	if x.Status == scheduler.Unfit {
+	if x.Status == record.Unfit {
 		k.unfitOn = append(k.unfitOn, x.Worker)
-		counts = !t.Cancelling && !slices.ContainsFunc(c.state.Workers(), func(w *scheduler.Worker) bool {
+		counts = !t.Cancelling && !slices.ContainsFunc(c.state.Workers(), func(w *record.Worker) bool {
 			return !slices.Contains(k.unfitOn, w.ID) && c.suits(w, t) && !w.Drain && (w.Slots > 0 || w.Silent())
 		})
 	}
@@ -157,6 +157,6 @@ func (c *checker) countAvoidedWorkers() {
 
 // avoidsWorkers reports whether a task may keep away from workers that could run it.
 func (c *checker) avoidsWorkers(k *expectedTask) bool {
-	isAside := func(w *scheduler.Worker) bool { return len(c.state.SetAsideFor(w)) > 0 || c.state.Rests(w.ID, k.job) }
+	isAside := func(w *record.Worker) bool { return len(c.state.SetAsideFor(w)) > 0 || c.state.Rests(w.ID, k.job) }
 	return k.hasMishap || k.retries > 0 || slices.ContainsFunc(c.state.Workers(), isAside)
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file covers stragglers and their second attempts.
@@ -15,7 +15,7 @@ import (
 // doSlow makes a worker (Who) slow: each later attempt of a job (Job) takes longer by a time (For). ID limits that to one task.
 const doSlow = "slow"
 
-// doSpeculate gives job ID the scheduler.SpeculationMode N.
+// doSpeculate gives job ID the record.SpeculationMode N.
 const doSpeculate = "speculate"
 
 // ---- generated events ----
@@ -35,9 +35,9 @@ func (d *planner) addStragglers() {
 	needs := ""
 	if handlers := strings.Count(strings.Join(d.plan.Has, ","), "handler:h"); 2*handlers > len(d.plan.Slots) {
 		needs = "handler:h"
-		d.add(Event{At: at + between(0, 2*time.Second), Do: doSpeculate, ID: job, N: int64(scheduler.SpeculateAlways)})
+		d.add(Event{At: at + between(0, 2*time.Second), Do: doSpeculate, ID: job, N: int64(record.SpeculateAlways)})
 	} else if d.plan.Seed%4 != 0 {
-		d.add(Event{At: at, Do: doSpeculate, ID: job, N: int64(scheduler.SpeculateAlways)})
+		d.add(Event{At: at, Do: doSpeculate, ID: job, N: int64(record.SpeculateAlways)})
 	}
 	for i := range d.plan.Slots {
 		d.add(Event{At: at, Do: doSlow, Who: fmt.Sprint("w", i+1), Job: job, For: between(0, 300*time.Millisecond)})
@@ -71,7 +71,7 @@ func (d *planner) addStragglers() {
 		{Do: doSick, Who: worker(), Op: sickFailing, For: time.Second},
 		{Do: doCancelJob, ID: job},
 		{Do: doLimitJob, ID: job, N: 1 + rnd.Int64N(3)},
-		{Do: doSpeculate, ID: job, N: int64(scheduler.SpeculateNever)},
+		{Do: doSpeculate, ID: job, N: int64(record.SpeculateNever)},
 		{Do: doSubmit, ID: "rival1", Op: opLong, N: 1},
 		{Do: doSubmit, ID: "rival2", Op: opLong, N: 1},
 	}
@@ -135,12 +135,12 @@ func (k *expectedTask) endAttempt(number uint32) {
 }
 
 // checkSecondStart checks an attempt that starts beside another one.
-func (c *checker) checkSecondStart(k *expectedTask, e *scheduler.Effect) {
+func (c *checker) checkSecondStart(k *expectedTask, e *record.Effect) {
 	w, j := c.state.Worker(e.Worker), c.jobs[k.job]
 	switch {
 	case j == nil || k.fold != "" || k.namespace != "" || k.second != nil:
 		c.w.fail("second", "task %s must not have a further attempt beside attempt %d", k.id, k.current.number)
-	case j.speculation != scheduler.SpeculateAlways:
+	case j.speculation != record.SpeculateAlways:
 		c.w.fail("second", "task %s gets a second attempt, although its job has not asked", k.id)
 	case e.Worker == k.current.worker:
 		c.w.fail("second", "both attempts of task %s run on %s", k.id, e.Worker)
@@ -160,18 +160,18 @@ func (c *checker) checkSecondStart(k *expectedTask, e *scheduler.Effect) {
 }
 
 // followRace checks the accepted report of one of two attempts. It returns false if the report decides the task, like the report of a single attempt.
-func (c *checker) followRace(k *expectedTask, x *scheduler.Complete, b priorState) bool {
+func (c *checker) followRace(k *expectedTask, x *record.Complete, b priorState) bool {
 	t := c.state.Task(k.id)
-	failed := x.Status == scheduler.Failure || x.Status == scheduler.Permanent
+	failed := x.Status == record.Failure || x.Status == record.Permanent
 	switch {
-	case x.Status == scheduler.Success:
+	case x.Status == record.Success:
 		if x.Attempt == k.second.number {
 			c.w.stats.Overtaken++
 		}
 		return false
-	case failed && k.hasFailed, x.Status == scheduler.Snoozed && x.Attempt == k.current.number:
+	case failed && k.hasFailed, x.Status == record.Snoozed && x.Attempt == k.current.number:
 		return false
-	case t.State != scheduler.Running || t.Failures != b.failed || t.Attempt == x.Attempt:
+	case t.State != record.Running || t.Failures != b.failed || t.Attempt == x.Attempt:
 		c.w.fail("second", "attempt %d of task %s has failed beside another one, and the task is %s with %d failures", x.Attempt, k.id, t.State, t.Failures)
 	}
 	k.hasFailed = k.hasFailed || (failed && x.Attempt == k.current.number)
@@ -179,8 +179,8 @@ func (c *checker) followRace(k *expectedTask, x *scheduler.Complete, b priorStat
 }
 
 // checkRaces checks after each command that the state has exactly the expected second attempts, and none that it must have ended.
-func (c *checker) checkRaces(cmd scheduler.Command) {
-	_, speculates := cmd.(*scheduler.Speculate)
+func (c *checker) checkRaces(cmd record.Command) {
+	_, speculates := cmd.(*record.Speculate)
 	for _, j := range c.jobs { // the order does not matter
 		for _, id := range j.tasks {
 			if k := c.tasks[id]; k.final == 0 && (k.second != nil || c.state.Task(id).SecondAttempt() != nil) {
@@ -196,7 +196,7 @@ func (c *checker) checkRace(k *expectedTask, speculates bool) {
 	switch {
 	case a == nil || k.second == nil || a.Attempt != k.second.number || t.Attempt != k.current.number:
 		c.w.fail("second", "task %s has attempt %d and the second attempt %v, want %v and %v", k.id, t.Attempt, a != nil, k.current, k.second)
-	case c.jobs[k.job].speculation != scheduler.SpeculateAlways:
+	case c.jobs[k.job].speculation != record.SpeculateAlways:
 		c.w.fail("second", "task %s has a second attempt, although its job allows none", k.id)
 	case t.Cancelling:
 		c.w.fail("second", "task %s is being cancelled, but keeps its second attempt", k.id)

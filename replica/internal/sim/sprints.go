@@ -7,7 +7,7 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
 	"farm/internal/work/wave"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file lets the loop of stretches.go sprint. The streams carry the batches and answers, and any of
@@ -26,7 +26,7 @@ const (
 // stay in the log. No plan reaches that limit.
 func (d *planner) preventSprints() {
 	if d.plan.Seed%3 == 1 {
-		d.add(Event{Do: doQueue, ID: scheduler.DefaultQueue, Op: opLimit, N: 1000})
+		d.add(Event{Do: doQueue, ID: record.DefaultQueue, Op: opLimit, N: 1000})
 	}
 }
 
@@ -116,8 +116,8 @@ func (k *worker) stopsCallOf(a *attempts.Attempt) bool {
 }
 
 // followSprint counts the sprints that have returned to the log.
-func (c *checker) followSprint(x *scheduler.AdvanceSprint, r scheduler.Result) {
-	if r.Code != scheduler.OK || x.End == nil {
+func (c *checker) followSprint(x *record.AdvanceSprint, r record.Result) {
+	if r.Code != record.OK || x.End == nil {
 		return
 	}
 	c.w.stats.sprints++
@@ -127,7 +127,7 @@ func (c *checker) followSprint(x *scheduler.AdvanceSprint, r scheduler.Result) {
 }
 
 // sprintersOn returns the number of a worker's namespaces that are in a running sprint.
-func (c *checker) sprintersOn(w *scheduler.Worker) (count int) {
+func (c *checker) sprintersOn(w *record.Worker) (count int) {
 	for _, v := range c.state.Sprints(0) {
 		for _, name := range v.Group {
 			n := c.state.Namespace(name)

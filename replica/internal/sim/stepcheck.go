@@ -5,7 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // This file has the model of steps. Their parts and messages are ordinary tasks for all other checks.
@@ -55,7 +56,7 @@ func (x *expectedStep) unfinished() []*expectedTask {
 
 func (x *expectedStep) failures() []*expectedTask {
 	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool {
-		isDismissed := x.isStretched() && k.final == scheduler.Cancelled && !k.givenUp // by the removal of its member
+		isDismissed := x.isStretched() && k.final == record.Cancelled && !k.givenUp // by the removal of its member
 		return !k.endedBadly() || isDismissed || k.isDropped
 	})
 }
@@ -69,29 +70,29 @@ func (x *expectedStep) expectsMore() bool {
 }
 
 // followStepCommand follows a command after checkStep, and before its effects.
-func (c *checker) followStepCommand(cmd scheduler.Command, r scheduler.Result) {
+func (c *checker) followStepCommand(cmd record.Command, r record.Result) {
 	switch x := cmd.(type) {
-	case *scheduler.OpenStep:
-		if r.Code == scheduler.Duplicate && x.Rounds == 0 {
+	case *record.OpenStep:
+		if r.Code == record.Duplicate && x.Rounds == 0 {
 			c.w.fail("adopt", "step %s takes the tasks of another step for its own", x.ID)
 		}
-		if r.Code == scheduler.OK {
+		if r.Code == record.OK {
 			c.followOpenStep(x)
 		}
-	case *scheduler.ChangeStep:
+	case *record.ChangeStep:
 		if step := c.steps[x.ID]; step != nil {
 			c.followStepChange(step, x.Change, r)
 		}
-	case *scheduler.AdvanceSprint:
+	case *record.AdvanceSprint:
 		c.followSprint(x, r)
-	case *scheduler.Submit:
+	case *record.Submit:
 		if x.Step != "" {
 			c.followPart(c.steps[x.Step], c.tasks[x.ID], r.Code)
 		}
 	}
 }
 
-func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
+func (c *checker) followOpenStep(cmd *record.OpenStep) {
 	x := c.steps[cmd.ID]
 	isUnknown := x == nil || x.removed
 	if isUnknown || (x.hasLeftNothing() && !cmd.Resume) {
@@ -118,14 +119,14 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 	}
 }
 
-func (c *checker) followStepChange(x *expectedStep, change scheduler.StepChange, r scheduler.Result) {
+func (c *checker) followStepChange(x *expectedStep, change record.StepChange, r record.Result) {
 	switch {
-	case change == scheduler.UndoStep:
+	case change == record.UndoStep:
 		c.followUndo(x, r)
-	case r.Code != scheduler.OK:
-	case change == scheduler.StopStep, change == scheduler.CutRound:
-		x.loop.stopped, x.loop.mayCut = true, c.state.Level >= scheduler.CutRounds
-	case change == scheduler.RemoveStep:
+	case r.Code != record.OK:
+	case change == record.StopStep, change == record.CutRound:
+		x.loop.stopped, x.loop.mayCut = true, c.state.Level >= since.CutRounds
+	case change == record.RemoveStep:
 		x.removed = true
 	default:
 		for position, part := range x.parts {
@@ -135,11 +136,11 @@ func (c *checker) followStepChange(x *expectedStep, change scheduler.StepChange,
 }
 
 // followPart follows the submission of a part in a plain step.
-func (c *checker) followPart(x *expectedStep, k *expectedTask, code scheduler.Code) {
-	if code == scheduler.Duplicate && k.step != x {
+func (c *checker) followPart(x *expectedStep, k *expectedTask, code record.Code) {
+	if code == record.Duplicate && k.step != x {
 		c.w.fail("adopt", "step %s takes task %s of another step for its part", x.id, k.id)
 	}
-	if code == scheduler.OK {
+	if code == record.OK {
 		position := slices.Index(x.group, k.namespace)
 		k.step, k.work = x, k.work.at(c.w.plan.Seed, 1, position)
 		x.parts[position] = k
@@ -165,7 +166,7 @@ func (k *expectedTask) placeInLine() int {
 // addToStep adds a message, or a part of a loop. The step decides when it enters its line.
 func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 	c.lastPosition++
-	k := &expectedTask{id: id, namespace: namespace, kind: scheduler.Run, work: w, queue: scheduler.DefaultQueue,
+	k := &expectedTask{id: id, namespace: namespace, kind: record.Run, work: w, queue: record.DefaultQueue,
 		position: c.lastPosition, joinsLate: true, step: x}
 	c.addTask(k)
 	x.tasks = append(x.tasks, k)
@@ -218,7 +219,7 @@ func (c *checker) endsWithItsNamespace(k *expectedTask) bool {
 		return false
 	}
 	for _, other := range c.tasks {
-		if other.kind == scheduler.Drop && other.namespace == k.namespace && other.final == 0 {
+		if other.kind == record.Drop && other.namespace == k.namespace && other.final == 0 {
 			return true
 		}
 	}
@@ -228,14 +229,14 @@ func (c *checker) endsWithItsNamespace(k *expectedTask) bool {
 // stepTaskEnded follows a part or message that became final.
 func (c *checker) stepTaskEnded(k *expectedTask) {
 	x := k.step
-	if k.final == scheduler.Cancelled && c.endsWithItsNamespace(k) {
+	if k.final == record.Cancelled && c.endsWithItsNamespace(k) {
 		k.givenUp = true
 	}
-	if k.final == scheduler.Cancelled && !k.givenUp && !x.isGivenUp() {
+	if k.final == record.Cancelled && !k.givenUp && !x.isGivenUp() {
 		c.w.fail("once", "task %s of step %s was cancelled without a reason", k.id, x.id)
 	}
 	switch position := slices.Index(x.group, k.namespace); {
-	case k.final != scheduler.Succeeded:
+	case k.final != record.Succeeded:
 		if k.work.op == opPart {
 			x.excused[position] = true
 		}
@@ -265,7 +266,7 @@ func (c *checker) forgetLostMessages(ended *expectedTask) {
 func (c *checker) checkPartIsFirst(k *expectedTask, position int) {
 	const clientPatience = int64(time.Minute)
 	x := k.step
-	if part := x.parts[position]; part == nil || part.final != scheduler.Succeeded {
+	if part := x.parts[position]; part == nil || part.final != record.Succeeded {
 		if !x.excused[position] && c.clock < x.opened+clientPatience {
 			c.w.fail("halo", "message %s runs in %s before the part of step %s", k.id, k.namespace, x.id)
 		}
@@ -299,9 +300,9 @@ func (c *checker) forgetIfRemoved(k *expectedTask) bool {
 		return false
 	}
 	switch x := k.step; {
-	case x.loop != nil && k.final == scheduler.Succeeded, x.isStretched(), k.isDropped:
+	case x.loop != nil && k.final == record.Succeeded, x.isStretched(), k.isDropped:
 		c.spent = append(c.spent, k.id)
-	case !x.isGivenUp() || k.final == scheduler.Succeeded:
+	case !x.isGivenUp() || k.final == record.Succeeded:
 		c.w.fail("durable", "the %s task %s of step %s does not exist", k.final, k.id, x.id)
 	}
 	if position := slices.Index(k.step.parts, k); position >= 0 {

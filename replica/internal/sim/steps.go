@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file has the plans with steps and loops, and their clients. stepwork.go has the program that
@@ -31,9 +31,9 @@ const (
 	opUndo = "undo"
 )
 
-var stepChanges = map[string]scheduler.StepChange{
-	opSeal: scheduler.SealStep, opStop: scheduler.StopStep, opCut: scheduler.CutRound,
-	opUndo: scheduler.UndoStep, opRemove: scheduler.RemoveStep,
+var stepChanges = map[string]record.StepChange{
+	opSeal: record.SealStep, opStop: record.StopStep, opCut: record.CutRound,
+	opUndo: record.UndoStep, opRemove: record.RemoveStep,
 }
 
 // drawSteps is like Draw for a farm that runs steps and loops.
@@ -150,11 +150,11 @@ func (w *world) injectForSteps(e *Event) {
 	x := w.checker.steps[e.ID]
 	switch {
 	case e.Do == doStep && e.Who == byOwner:
-		w.send(scheduler.WithToken(ownerID(), w.openCommand(e.ID, letters(e.NS), int(e.N), false)))
+		w.send(record.WithToken(ownerID(), w.openCommand(e.ID, letters(e.NS), int(e.N), false)))
 	case e.Do == doStep:
 		w.send(w.openCommand(e.ID, letters(e.NS), int(e.N), e.Op == opResume))
 	case e.Do == doChange:
-		w.send(&scheduler.ChangeStep{ID: e.ID, Change: stepChanges[e.Op]})
+		w.send(&record.ChangeStep{ID: e.ID, Change: stepChanges[e.Op]})
 	case x == nil:
 	case e.Do == doMeddle:
 		w.meddle(x, e)
@@ -167,23 +167,23 @@ func (w *world) injectForSteps(e *Event) {
 }
 
 // send sends a command as a new call.
-func (w *world) send(c scheduler.Command) {
+func (w *world) send(c record.Command) {
 	w.sent++
-	w.callFarm(fmt.Sprint("request ", w.sent), func() scheduler.Command { return c })
+	w.callFarm(fmt.Sprint("request ", w.sent), func() record.Command { return c })
 }
 
-func partCommand(step string) *scheduler.Submit {
-	return &scheduler.Submit{Kind: scheduler.Run, Body: codeOf(step).body(), Retries: 1}
+func partCommand(step string) *record.Submit {
+	return &record.Submit{Kind: record.Run, Body: codeOf(step).body(), Retries: 1}
 }
 
-func (w *world) openCommand(id string, group []string, rounds int, resume bool) *scheduler.OpenStep {
-	c := &scheduler.OpenStep{ID: id, Group: group, Rounds: uint64(rounds), Resume: resume}
+func (w *world) openCommand(id string, group []string, rounds int, resume bool) *record.OpenStep {
+	c := &record.OpenStep{ID: id, Group: group, Rounds: uint64(rounds), Resume: resume}
 	c.Watched = rounds == 0 && len(group)%2 == 1
 	if rounds > 0 || resume {
 		c.Task = partCommand(id)
 	}
 	if id != stretchedID && rounds > 0 { // any stated limit keeps the rounds ordinary, and this is the usual one
-		c.Task.Options = &scheduler.TaskOptions{FailAfterLosses: scheduler.MaxLosses + 1}
+		c.Task.Options = &record.TaskOptions{FailAfterLosses: record.MaxLosses + 1}
 	}
 	if id == stretchedID && rounds > 0 {
 		c.Task.Body, c.StoreEvery = mustMarshal(&api.Work{Source: string(work{op: opTurn}.body())}), int64(w.plan.storeEvery())
@@ -205,11 +205,11 @@ func (w *world) meddle(x *expectedStep, e *Event) {
 	}
 	switch id := list[uint64(e.N)%uint64(len(list))].id; {
 	case e.Op == opCancel:
-		w.send(&scheduler.Cancel{ID: id})
+		w.send(&record.Cancel{ID: id})
 	case e.Op == opRetry:
-		w.send(&scheduler.Retry{ID: id, Request: fmt.Sprint(e.At)})
+		w.send(&record.Retry{ID: id, Request: fmt.Sprint(e.At)})
 	case x.loop != nil:
-		w.send(&scheduler.RemoveTask{ID: id})
+		w.send(&record.RemoveTask{ID: id})
 	}
 }
 
@@ -226,9 +226,9 @@ func (c *checker) completeSteps() {
 		case x.loop == nil:
 			lacksPart := slices.Contains(x.parts, nil) || x.resumed // a resumption expects the failed parts again
 			if len(x.unfinished()) > 0 && lacksPart {
-				c.w.send(&scheduler.ChangeStep{ID: x.id, Change: scheduler.SealStep})
+				c.w.send(&record.ChangeStep{ID: x.id, Change: record.SealStep})
 			}
-		case c.w.plan.undisturbed && c.state.StepInfo(x.id, nil).State == scheduler.Running: // see checkFailedLoop
+		case c.w.plan.undisturbed && c.state.StepInfo(x.id, nil).State == record.Running: // see checkFailedLoop
 		case len(x.failures()) > 0, x.isStretched() && c.hasLostOwner():
 			c.w.repeatLoop(x, true)
 		case x.loop.stopped && !x.loop.isComplete():
@@ -240,7 +240,7 @@ func (c *checker) completeSteps() {
 // hasLostOwner reports whether the loop of stretches.go has failed because its token was removed.
 func (c *checker) hasLostOwner() bool {
 	x := c.state.StepInfo(stretchedID, nil)
-	return x.State == scheduler.Failed && strings.Contains(x.Refusal, ownerID())
+	return x.State == record.Failed && strings.Contains(x.Refusal, ownerID())
 }
 
 // ---- the operator ----
@@ -248,11 +248,11 @@ func (c *checker) hasLostOwner() bool {
 func (o *operator) resumeLoop(a advice) { o.w.repeatLoop(o.steps[a.subject], true) }
 
 func (o *operator) stopLoop(a advice) {
-	o.send(&scheduler.ChangeStep{ID: a.argumentOf("farm task cancel"), Change: scheduler.StopStep})
+	o.send(&record.ChangeStep{ID: a.argumentOf("farm task cancel"), Change: record.StopStep})
 }
 
 func (o *operator) removeLoop(a advice) {
-	o.send(&scheduler.ChangeStep{ID: a.argumentOf("farm task remove"), Change: scheduler.RemoveStep})
+	o.send(&record.ChangeStep{ID: a.argumentOf("farm task remove"), Change: record.RemoveStep})
 }
 
 // cancelInStep cancels the unfinished tasks of a step that cannot be undone yet.

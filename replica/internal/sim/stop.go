@@ -3,6 +3,7 @@ package sim
 import (
 	"farm/internal/agent/attempts"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // isUpToDate reports whether the worker has received all that the leader has to tell it.
@@ -37,9 +38,9 @@ func (k *worker) checkStopped() {
 }
 
 // checkRevoked checks that a task does not wait again after the loss of an attempt that should have stopped.
-func (c *checker) checkRevoked(effects []scheduler.Effect) {
+func (c *checker) checkRevoked(effects []record.Effect) {
 	for _, e := range effects {
-		if e.Kind == scheduler.Revoked && e.Task.Cancelling && e.Task.State == scheduler.Queued {
+		if e.Kind == record.Revoked && e.Task.Cancelling && e.Task.State == record.Queued {
 			c.w.fail("stop", "task %s is being cancelled, but waits for another attempt", e.Task.ID)
 		}
 	}

@@ -4,26 +4,28 @@ import (
 	"time"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // This file has the leader that lets loops store before a command or the stop of a node, like package replica.
 
 // Times as in package store.
 const (
-	storePatience     = time.Duration(scheduler.DefaultDrainTimeout)
-	storeRequestEvery = time.Duration(scheduler.StoreHold) / 6
+	storePatience     = time.Duration(record.DefaultDrainTimeout)
+	storeRequestEvery = time.Duration(record.StoreHold) / 6
 	storePoll         = 10 * time.Millisecond
 )
 
 // afterStores calls a function when the loops that a command concerns have stored, or after a deadline.
 // nil stands for the stop of a node.
-func (n *node) afterStores(cmd scheduler.Command, deadline time.Duration, then func()) {
+func (n *node) afterStores(cmd record.Command, deadline time.Duration, then func()) {
 	need := n.storesBefore(cmd)
 	if len(need.Loops) == 0 || n.w.now >= deadline {
 		then()
 		return
 	}
-	n.propose(&scheduler.StoreLoops{Loops: need.Loops}, func(_ scheduler.Result, err error) {
+	n.propose(&record.StoreLoops{Loops: need.Loops}, func(_ record.Result, err error) {
 		if err != nil {
 			then()
 			return
@@ -33,7 +35,7 @@ func (n *node) afterStores(cmd scheduler.Command, deadline time.Duration, then f
 }
 
 // awaitStores calls then after the stores, or repeat if they take longer than until.
-func (n *node) awaitStores(cmd scheduler.Command, until time.Duration, repeat, then func()) {
+func (n *node) awaitStores(cmd record.Command, until time.Duration, repeat, then func()) {
 	switch {
 	case n.storesBefore(cmd).Awaited == "":
 		then()
@@ -44,7 +46,7 @@ func (n *node) awaitStores(cmd scheduler.Command, until time.Duration, repeat, t
 	}
 }
 
-func (n *node) storesBefore(cmd scheduler.Command) (need scheduler.NeededStores) {
+func (n *node) storesBefore(cmd record.Command) (need record.NeededStores) {
 	cmd, _ = withoutToken(cmd)
 	n.machine.View(func(s *scheduler.State) { need = s.StoresBefore(cmd) })
 	return need
@@ -53,11 +55,11 @@ func (n *node) storesBefore(cmd scheduler.Command) (need scheduler.NeededStores)
 // runsNoCode reports whether a task only reports what a member of a loop has done. Such a task passes its queue.
 func (c *checker) runsNoCode(id string) bool {
 	d := c.draftOf(id)
-	return c.state.Level >= scheduler.RequestedStores && (d.Stores || d.ReportsSprint != 0)
+	return c.state.Level >= since.RequestedStores && (d.Stores || d.ReportsSprint != 0)
 }
 
 // draftOf returns the draft of a task. It is zero if the command that has assigned the task has also removed it.
-func (c *checker) draftOf(id string) (d scheduler.Draft) {
+func (c *checker) draftOf(id string) (d record.Draft) {
 	if t := c.state.Task(id); t != nil {
 		d = c.state.DraftOf(t)
 	}

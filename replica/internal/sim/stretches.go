@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file has a loop that stores its variables only now and then, with its program and its checks.
@@ -144,12 +144,12 @@ func (x *execution) runCall(report *attempts.Report, amount int) {
 		}
 		return
 	}
-	changes := &scheduler.Delta{Put: []scheduler.Item{{Key: totalKey, Value: fmt.Append(nil, total)}}}
+	changes := &record.Delta{Put: []record.Item{{Key: totalKey, Value: fmt.Append(nil, total)}}}
 	if x.work.op != opEstate {
-		changes.Put = append(changes.Put, scheduler.Item{Key: roundsKey, Value: []byte(items[roundsKey] + x.deed() + " ")})
+		changes.Put = append(changes.Put, record.Item{Key: roundsKey, Value: []byte(items[roundsKey] + x.deed() + " ")})
 	}
 	if sent := x.addEffect(r); sent != "" {
-		changes.Put = append(changes.Put, scheduler.Item{Key: sentKey, Value: []byte(items[sentKey] + sent)})
+		changes.Put = append(changes.Put, record.Item{Key: sentKey, Value: []byte(items[sentKey] + sent)})
 	}
 	changes.Sort()
 	addChanges(report, changes)
@@ -216,12 +216,12 @@ func unbrokenNews(rounds int) (deeds string) {
 func (x *expectedStep) isStretched() bool { return x != nil && x.id == stretchedID }
 
 // findStretchedTasks adds the tasks that the loop has created in a command. Some may have ended already.
-func (c *checker) findStretchedTasks(effects []scheduler.Effect) {
+func (c *checker) findStretchedTasks(effects []record.Effect) {
 	x := c.steps[stretchedID]
 	if x == nil {
 		return
 	}
-	var list []*scheduler.TaskRecord
+	var list []*record.Task
 	for _, e := range effects {
 		if e.Task != nil {
 			list = append(list, e.Task)

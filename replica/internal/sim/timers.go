@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file covers tasks that pass their unique key to the next link of their chain.
@@ -59,7 +59,7 @@ func (c *checker) losesKey(parent *expectedTask, x *child) bool {
 }
 
 // giveKey makes a new subtask the owner of its unique key, which can be nil.
-func (c *checker) giveKey(k *expectedTask, u *scheduler.UniqueKey) {
+func (c *checker) giveKey(k *expectedTask, u *record.UniqueKey) {
 	if u == nil {
 		return
 	}

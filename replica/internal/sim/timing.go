@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file checks deadlines, backoff, dependencies and schedules.
@@ -17,16 +18,16 @@ type timing struct {
 	within   int64 // time from the submission to the deadline
 	backoff  int64 // wait after the first failure; the maximum is four times that
 	failures int
-	when     scheduler.When
-	after    map[string]scheduler.TaskState // final state of each dependency, or 0
+	when     record.When
+	after    map[string]record.TaskState // final state of each dependency, or 0
 }
 
 // timingOf returns the times and dependencies of a submit event.
-func (e *Event) timingOf() (o scheduler.Timing) {
+func (e *Event) timingOf() (o record.Timing) {
 	o.Backoff, o.BackoffMax, o.Within = int64(e.Backoff), 4*int64(e.Backoff), int64(e.Within)
 	if e.After != "" {
 		o.After = strings.Split(e.After, ",")
-		o.AfterWhen = scheduler.When(1 + e.N%3)
+		o.AfterWhen = record.When(1 + e.N%3)
 	}
 	return o
 }
@@ -51,12 +52,12 @@ func (d *planner) addTiming(e *Event) {
 
 // addTiming records the times and dependencies of a new task, and reports whether its
 // dependencies already permit it to start.
-func (c *checker) addTiming(k *expectedTask, x *scheduler.Submit) (ready bool) {
+func (c *checker) addTiming(k *expectedTask, x *record.Submit) (ready bool) {
 	if x.Options == nil {
 		return true
 	}
 	o := &x.Options.Timing
-	k.timing = timing{backoff: o.Backoff, when: o.AfterWhen, after: map[string]scheduler.TaskState{}}
+	k.timing = timing{backoff: o.Backoff, when: o.AfterWhen, after: map[string]record.TaskState{}}
 	if o.Within > 0 {
 		k.deadline, k.within = c.clock+o.Within, o.Within
 	}
@@ -71,7 +72,7 @@ func (t *timing) count() (live, good, bad int) {
 		switch end {
 		case 0:
 			live++
-		case scheduler.Succeeded:
+		case record.Succeeded:
 			good++
 		default:
 			bad++
@@ -84,9 +85,9 @@ func (t *timing) count() (live, good, bad int) {
 func (t *timing) mayStart() bool {
 	live, good, bad := t.count()
 	switch t.when {
-	case scheduler.AllSucceeded:
+	case record.AllSucceeded:
 		return live+bad == 0
-	case scheduler.AnySucceeded:
+	case record.AnySucceeded:
 		return good > 0
 	}
 	return live == 0
@@ -95,7 +96,7 @@ func (t *timing) mayStart() bool {
 // cannotStart reports whether the dependencies can no longer permit the task to start.
 func (t *timing) cannotStart() bool {
 	live, good, bad := t.count()
-	return t.when == scheduler.AllSucceeded && bad > 0 || t.when == scheduler.AnySucceeded && good+live == 0
+	return t.when == record.AllSucceeded && bad > 0 || t.when == record.AnySucceeded && good+live == 0
 }
 
 // checkStart checks the dependencies and the deadline of a task that starts.
@@ -121,7 +122,7 @@ func (c *checker) addFailure(k *expectedTask) {
 
 // endedByScheduler checks a task that the scheduler ended itself because of its deadline or
 // dependencies. It returns true for such a task.
-func (c *checker) endedByScheduler(k *expectedTask, t *scheduler.TaskRecord) bool {
+func (c *checker) endedByScheduler(k *expectedTask, t *record.Task) bool {
 	kind, _ := t.Verdict()
 	switch {
 	case kind == "expired" && (k.deadline == 0 || c.clock < k.deadline):
@@ -192,22 +193,22 @@ func (c *checker) checkOverdue() {
 const everyTick = int64(2 * time.Second)
 
 // fireSchedules proposes a FireSchedule for each due schedule, with the newest time that has come.
-func (n *node) fireSchedules(due []scheduler.Schedule) {
+func (n *node) fireSchedules(due []record.Schedule) {
 	for i := range due {
 		x := &due[i]
 		last := n.today() / everyTick * everyTick
-		c := &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Times: []int64{last}, Next: last + everyTick}
+		c := &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Times: []int64{last}, Next: last + everyTick}
 		n.fireSchedule(c)
 	}
 }
 
-func (n *node) fireSchedule(c *scheduler.FireSchedule) {
+func (n *node) fireSchedule(c *record.FireSchedule) {
 	n.firing++
-	n.propose(c, func(scheduler.Result, error) { n.firing-- })
+	n.propose(c, func(record.Result, error) { n.firing-- })
 }
 
 // dueSchedules returns the schedules whose time has come.
-func (n *node) dueSchedules(s *scheduler.State) (out []scheduler.Schedule) {
+func (n *node) dueSchedules(s *scheduler.State) (out []record.Schedule) {
 	for _, x := range s.Schedules() {
 		if !x.Paused && x.Next <= n.today() {
 			out = append(out, *x)
@@ -217,7 +218,7 @@ func (n *node) dueSchedules(s *scheduler.State) (out []scheduler.Schedule) {
 }
 
 // addScheduled checks the times for which a schedule submitted tasks, and adds these tasks.
-func (c *checker) addScheduled(x *scheduler.FireSchedule) {
+func (c *checker) addScheduled(x *record.FireSchedule) {
 	for _, at := range x.Times {
 		switch last := c.lastTicks[x.Name]; {
 		case at <= last:
@@ -227,7 +228,7 @@ func (c *checker) addScheduled(x *scheduler.FireSchedule) {
 		}
 		c.lastTicks[x.Name] = at
 		t := *c.state.Schedule(x.Name).Task
-		t.ID = scheduler.TickID(x.Name, at)
+		t.ID = record.TickID(x.Name, at)
 		c.addSubmitted(&t)
 	}
 }
@@ -236,8 +237,8 @@ func (c *checker) addScheduled(x *scheduler.FireSchedule) {
 func (c *checker) pauseSchedules() {
 	for _, x := range c.state.Schedules() {
 		if !x.Paused {
-			c.w.callFarm("pause "+x.Name, func() scheduler.Command {
-				return &scheduler.ChangeSchedule{Name: x.Name, Change: scheduler.Pause}
+			c.w.callFarm("pause "+x.Name, func() record.Command {
+				return &record.ChangeSchedule{Name: x.Name, Change: record.Pause}
 			})
 		}
 	}
@@ -245,5 +246,5 @@ func (c *checker) pauseSchedules() {
 
 // hasActiveSchedule reports whether a schedule is active.
 func (c *checker) hasActiveSchedule() bool {
-	return slices.ContainsFunc(c.state.Schedules(), func(x *scheduler.Schedule) bool { return !x.Paused })
+	return slices.ContainsFunc(c.state.Schedules(), func(x *record.Schedule) bool { return !x.Paused })
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // This file checks that an undo takes back a whole step and nothing else.
@@ -53,7 +53,7 @@ func (k *expectedTask) isChangeByUser() bool {
 	if k.step != nil {
 		return k.step.loop == nil && k.work.op == opPart
 	}
-	return !k.isFromOutside && (k.kind == scheduler.Run || k.kind == scheduler.Patch)
+	return !k.isFromOutside && (k.kind == record.Run || k.kind == record.Patch)
 }
 
 // layersSince returns the layers of a namespace from the first one of a step on. A removed
@@ -79,7 +79,7 @@ func (c *checker) canRestore(x *expectedStep, name string) bool {
 }
 
 // followUndo checks the answer to an undo, and lets the client restore the members.
-func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
+func (c *checker) followUndo(x *expectedStep, r record.Result) {
 	var changed []int
 	isPossible := !x.undoneWithLoop
 	for position, name := range x.group {
@@ -88,7 +88,7 @@ func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 			isPossible = isPossible && c.canRestore(x, name)
 		}
 	}
-	if r.Code != scheduler.OK {
+	if r.Code != record.OK {
 		if isPossible && !x.removed && !c.isBusy(x) {
 			c.w.fail("undo", "step %s cannot be undone: %s", x.id, r.Detail)
 		}
@@ -105,7 +105,7 @@ func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 	for _, position := range changed {
 		id := fmt.Sprint("undo", len(c.undoes))
 		c.undoes[id] = x
-		c.w.send(&scheduler.Submit{ID: id, Namespace: x.group[position], Kind: scheduler.Restore, Body: scheduler.UndoBody(x.id)})
+		c.w.send(&record.Submit{ID: id, Namespace: x.group[position], Kind: record.Restore, Body: record.UndoBody(x.id)})
 	}
 }
 
@@ -113,7 +113,7 @@ func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 // restore. So they must not vanish, and only those for the group may fail.
 func (x *expectedStep) keepMessagesFromOutside() {
 	x.tasks = slices.DeleteFunc(x.tasks, func(k *expectedTask) bool {
-		isKept := k.isFromOutside && k.final != scheduler.Succeeded
+		isKept := k.isFromOutside && k.final != record.Succeeded
 		if isKept {
 			k.step = nil
 			k.lostReceiver = slices.Contains(x.group, k.namespace)
@@ -144,9 +144,9 @@ func (c *checker) restoreEnded(k *expectedTask) {
 		x = c.steps[x.id]
 	}
 	switch isPossible := c.canRestore(x, name); {
-	case k.final == scheduler.Failed && isPossible && !x.removed:
+	case k.final == record.Failed && isPossible && !x.removed:
 		c.w.fail("undo", "step %s is not undone in %s: %s", x.id, name, k.result)
-	case k.final != scheduler.Succeeded:
+	case k.final != record.Succeeded:
 		return
 	case !isPossible:
 		c.w.fail("undo", "the undo of step %s loses other work in %s", x.id, name)

@@ -11,7 +11,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // work is the operation of a task with its number. Workers and the checker decode it
@@ -69,7 +69,7 @@ type child struct {
 	queue, key         string
 	unique             string // as in Event
 	after              string // ID of another child of the same task
-	when               scheduler.When
+	when               record.When
 }
 
 // Limits for the IDs and namespaces of children.
@@ -103,7 +103,7 @@ func children(op, name, job string) (list []child) {
 	list[0].job = job
 	for i := 1; i < len(list); i++ {
 		if h := hashOf(list[i].id); h%3 == 0 {
-			list[i].after, list[i].when = list[i-1].id, scheduler.AllSucceeded+scheduler.When(h/3%3)
+			list[i].after, list[i].when = list[i-1].id, record.AllSucceeded+record.When(h/3%3)
 		}
 	}
 	if h%2 == 0 {
@@ -152,8 +152,8 @@ func hashOf(text string) uint32 {
 // changeOf returns the change that a successful task makes to its namespace. The task appends
 // its ID to item "log", and writes or removes one of four other items. The log shows which
 // tasks took effect, how often, and in which order.
-func changeOf(op, name string, items map[string]string) scheduler.Delta {
-	var c scheduler.Delta
+func changeOf(op, name string, items map[string]string) record.Delta {
+	var c record.Delta
 	if op == opLook {
 		return c
 	}
@@ -162,15 +162,15 @@ func changeOf(op, name string, items map[string]string) scheduler.Delta {
 	if _, there := items[key]; there && h%3 == 0 {
 		c.Delete = []string{key}
 	} else {
-		c.Put = append(c.Put, scheduler.Item{Key: key, Value: []byte(name)})
+		c.Put = append(c.Put, record.Item{Key: key, Value: []byte(name)})
 	}
-	c.Put = append(c.Put, scheduler.Item{Key: "log", Value: []byte(items["log"] + name + " ")})
+	c.Put = append(c.Put, record.Item{Key: "log", Value: []byte(items["log"] + name + " ")})
 	c.Sort()
 	return c
 }
 
 // applyChange returns the items after a change.
-func applyChange(items map[string]string, c *scheduler.Delta) map[string]string {
+func applyChange(items map[string]string, c *record.Delta) map[string]string {
 	next := maps.Clone(items)
 	if next == nil {
 		next = map[string]string{}
@@ -186,32 +186,32 @@ func applyChange(items map[string]string, c *scheduler.Delta) map[string]string 
 
 // submitCommand returns the command of a submit event. version is the present version of the
 // namespace, from which a restore counts back.
-func (e *Event) submitCommand(version uint64) *scheduler.Submit {
-	c := &scheduler.Submit{ID: e.ID, Namespace: e.NS, Job: e.Job, Kind: scheduler.Run, Retries: uint32(e.Try), Delay: int64(e.For), Options: e.submitOptions()}
+func (e *Event) submitCommand(version uint64) *record.Submit {
+	c := &record.Submit{ID: e.ID, Namespace: e.NS, Job: e.Job, Kind: record.Run, Retries: uint32(e.Try), Delay: int64(e.For), Options: e.submitOptions()}
 	c.Priority = int32(e.Priority)
 	if e.Job != "" {
 		c.Inputs = 1
 	}
 	if position, ok := mapPosition(e.ID, e.Job); ok {
-		c.Options = &scheduler.TaskOptions{Span: scheduler.Span{First: position, Count: 1}}
+		c.Options = &record.TaskOptions{Span: record.Span{First: position, Count: 1}}
 	}
 	switch e.Op {
 	case opPatch:
-		p := scheduler.Delta{Put: []scheduler.Item{{Key: e.Arg, Value: []byte(e.ID)}}}
+		p := record.Delta{Put: []record.Item{{Key: e.Arg, Value: []byte(e.ID)}}}
 		if e.N == 1 {
-			p.Require = []scheduler.Item{{Key: e.Arg}}
+			p.Require = []record.Item{{Key: e.Arg}}
 		}
-		c.Kind, c.Body = scheduler.Patch, p.Encode()
+		c.Kind, c.Body = record.Patch, p.Encode()
 	case opBatch:
 		e.makeBatch(c)
 	case opDrop:
-		c.Kind = scheduler.Drop
+		c.Kind = record.Drop
 	case opDropAll:
-		c.Kind, c.Body = scheduler.Drop, []byte{1}
+		c.Kind, c.Body = record.Drop, []byte{1}
 	case opRestore:
-		c.Kind, c.Body = scheduler.Restore, scheduler.RestoreBody(version-min(version, uint64(e.N)))
+		c.Kind, c.Body = record.Restore, record.RestoreBody(version-min(version, uint64(e.N)))
 	case opFork:
-		c.Kind, c.Body = scheduler.Fork, scheduler.ForkBody(e.Arg)
+		c.Kind, c.Body = record.Fork, record.ForkBody(e.Arg)
 	default:
 		c.Body = e.body()
 	}
@@ -220,13 +220,13 @@ func (e *Event) submitCommand(version uint64) *scheduler.Submit {
 
 // retryCommand returns the command of a retry event. A failed task is replaced by one that
 // succeeds. A successful task is only folded.
-func (e *Event) retryCommand(end scheduler.TaskState) *scheduler.Replace {
-	c := &scheduler.Replace{Job: e.ID, Round: uint64(e.N), Task: e.Arg, Last: true}
-	if end == scheduler.Succeeded {
+func (e *Event) retryCommand(end record.TaskState) *record.Replace {
+	c := &record.Replace{Job: e.ID, Round: uint64(e.N), Task: e.Arg, Last: true}
+	if end == record.Succeeded {
 		return c
 	}
-	it := scheduler.Replacement{ID: fmt.Sprintf("%s/r%d", e.Arg, e.N), Body: work{op: opAppend}.body()}
-	c.Items = []scheduler.Replacement{it}
+	it := record.Replacement{ID: fmt.Sprintf("%s/r%d", e.Arg, e.N), Body: work{op: opAppend}.body()}
+	c.Items = []record.Replacement{it}
 	c.Checkpoints = []uint32{0}
 	return c
 }
@@ -235,7 +235,7 @@ func (e *Event) retryCommand(end scheduler.TaskState) *scheduler.Replace {
 func outcome(task string) *api.Outcome { return &api.Outcome{Results: [][]byte{[]byte(task)}} }
 
 // resultOf returns the result of a finished task as text.
-func resultOf(t *scheduler.TaskRecord) string {
+func resultOf(t *record.Task) string {
 	if t.LargeResult != nil {
 		return fmt.Sprintf("large %x", t.LargeResult.Chunks)
 	}

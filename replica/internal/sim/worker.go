@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // worker is a worker that records its attempts and namespaces with package attempts, like
@@ -451,7 +451,7 @@ func (k *worker) report(x *execution) attempts.Report {
 }
 
 // changes returns the changes that a successful attempt makes to its namespace.
-func (k *worker) changes(x *execution) *scheduler.Delta {
+func (k *worker) changes(x *execution) *record.Delta {
 	name := x.Task
 	if x.Assign.Fold {
 		for _, r := range k.foldedResults(x.Assign) {
@@ -470,7 +470,7 @@ func (x *execution) cachedItems() map[string]string {
 }
 
 // addChanges adds the changes of a cached namespace to a report.
-func addChanges(r *attempts.Report, c *scheduler.Delta) {
+func addChanges(r *attempts.Report, c *record.Delta) {
 	r.Put, r.Delete = putItems(c), c.Delete
 	r.Changes = attempts.ItemDelta{Put: map[string][]byte{}, Delete: c.Delete}
 	for _, it := range c.Put {
@@ -478,7 +478,7 @@ func addChanges(r *attempts.Report, c *scheduler.Delta) {
 	}
 }
 
-func putItems(c *scheduler.Delta) (items []*api.Item) {
+func putItems(c *record.Delta) (items []*api.Item) {
 	for _, it := range c.Put {
 		items = append(items, &api.Item{Key: it.Key, Value: it.Value})
 	}

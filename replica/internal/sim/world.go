@@ -188,8 +188,8 @@ func scratch() string {
 	return os.TempDir()
 }
 
-// record is one committed log entry.
-type record struct {
+// logEntry is one committed log entry.
+type logEntry struct {
 	term    uint64
 	kind    raft.LogType
 	data    []byte
@@ -215,7 +215,7 @@ type world struct {
 	checker    *checker
 	operator   *operator // nil while nobody follows advice
 
-	log     []record
+	log     []logEntry
 	term    uint64
 	leader  *node // the node that can commit entries, or nil during an election
 	rnd     *rand.Rand
@@ -422,7 +422,7 @@ func (w *world) start() {
 		n.open()
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.id)})
 	}
-	w.append(record{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
+	w.append(logEntry{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
 	w.raiseToFloor()
 	if w.plan.objects || w.plan.undisturbed || w.plan.effects || w.plan.pipelines {
 		w.prepareObjects()
@@ -515,7 +515,7 @@ func (w *world) close() {
 var errUnknown = errors.New("the node is no longer the leader; the command may or may not be in the log")
 
 // append commits an entry, which a majority has stored.
-func (w *world) append(r record) uint64 {
+func (w *world) append(r logEntry) uint64 {
 	w.log = append(w.log, r)
 	index := uint64(len(w.log))
 	w.stats.Entries++
@@ -557,7 +557,7 @@ func (w *world) elect() {
 	w.term++
 	w.stats.Leaders++
 	w.leader = best
-	w.append(record{term: w.term, kind: raft.LogNoop})
+	w.append(logEntry{term: w.term, kind: raft.LogNoop})
 	w.record("%s is elected in term %d", best.id, w.term)
 	best.startLeadership()
 }
@@ -580,7 +580,7 @@ func (w *world) depose(n *node) {
 	}
 	for _, f := range n.proposedEntries[:w.rnd.IntN(sent+1)] {
 		if f.index == 0 {
-			f.index = w.append(record{term: n.term, kind: raft.LogCommand, data: f.data})
+			f.index = w.append(logEntry{term: n.term, kind: raft.LogCommand, data: f.data})
 			w.record("entry %d of the former leader %s is committed", f.index, n.id)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/mapjob"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // opBatch is an automatic batch with N inputs, which often yields. Its ID is JOB.POSITION. A seal with
@@ -16,7 +16,7 @@ import (
 const opBatch = "batch"
 
 // makeBatch gives the submission of a map's task its inputs.
-func (e *Event) makeBatch(c *scheduler.Submit) {
+func (e *Event) makeBatch(c *record.Submit) {
 	first, _ := mapPosition(e.ID, e.Job)
 	inputs := min(max(e.N, 1), mapjob.UsualBatch)
 	body, err := proto.Marshal(&api.Work{Source: string(e.body()), First: first, Inputs: make([][]byte, inputs), Divisible: true, Automatic: true})
@@ -24,7 +24,7 @@ func (e *Event) makeBatch(c *scheduler.Submit) {
 		panic(err)
 	}
 	c.Body, c.Inputs = body, uint64(inputs)
-	c.Options = &scheduler.TaskOptions{Span: scheduler.Span{First: first, Count: c.Inputs}}
+	c.Options = &record.TaskOptions{Span: record.Span{First: first, Count: c.Inputs}}
 }
 
 // inputsIn returns the number of inputs in the body of a batch.
@@ -47,9 +47,9 @@ func (x *execution) reportBatch(r *api.Complete) {
 
 // followBatch checks that a batch succeeds with exactly the inputs that have run, and that a new task has
 // each other input. It adds these tasks.
-func (c *checker) followBatch(k *expectedTask, x *scheduler.Complete) {
+func (c *checker) followBatch(k *expectedTask, x *record.Complete) {
 	t := c.state.Task(k.id)
-	if k.work.op != opBatch || t.State != scheduler.Succeeded { // the scheduler can discard the attempt
+	if k.work.op != opBatch || t.State != record.Succeeded { // the scheduler can discard the attempt
 		return
 	}
 	if kept := inputsIn(t.ReadBody()); kept != x.InputsDone || t.InputSpan().Count != kept {
@@ -66,7 +66,7 @@ func (c *checker) followBatch(k *expectedTask, x *scheduler.Complete) {
 			c.w.fail("job", "part %s has the priority %d, and its batch %d", id, got, t.Priority)
 		}
 		body := c.state.Task(id).ReadBody()
-		c.addSubmitted(&scheduler.Submit{ID: id, Job: k.job, Kind: scheduler.Run, Body: body, Awaited: k.awaited})
+		c.addSubmitted(&record.Submit{ID: id, Job: k.job, Kind: record.Run, Body: body, Awaited: k.awaited})
 		c.tasks[id].batchOrder = c.placeOf(t)
 		next += inputsIn(body)
 	}
@@ -76,14 +76,14 @@ func (c *checker) followBatch(k *expectedTask, x *scheduler.Complete) {
 }
 
 // placeOf returns the Order with which a task waits for a worker. A part has that of its batch.
-func (c *checker) placeOf(t *scheduler.TaskRecord) uint64 {
+func (c *checker) placeOf(t *record.Task) uint64 {
 	return cmp.Or(c.tasks[t.ID].batchOrder, t.Order)
 }
 
 // sealCommand returns the command of a seal event.
-func (e *Event) sealCommand() scheduler.Command {
+func (e *Event) sealCommand() record.Command {
 	if e.Op == opBatch {
-		return &scheduler.SealJob{ID: e.ID, Inputs: uint64(e.N)}
+		return &record.SealJob{ID: e.ID, Inputs: uint64(e.N)}
 	}
-	return &scheduler.SealJob{ID: e.ID, Total: uint64(e.N)}
+	return &record.SealJob{ID: e.ID, Total: uint64(e.N)}
 }

@@ -6,12 +6,13 @@ import (
 
 	"farm/internal/base/clock"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestFarmClockFollowsThisMachine(t *testing.T) {
 	var s Clock
 	state := &scheduler.State{}
-	state.Level, state.Shift = scheduler.FloorLevel, int64(time.Hour)
+	state.Level, state.Shift = record.FloorLevel, int64(time.Hour)
 	s.FollowState(state)
 	if d := time.Duration(clock.Now() - s.CalendarTime()).Abs(); d > time.Second {
 		t.Fatalf("the calendar is off by %v", d)

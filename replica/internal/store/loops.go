@@ -6,33 +6,34 @@ import (
 
 	"farm/replica/internal/background"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The leader lets loops store before a command that would cost them their rounds. See
-// scheduler/steps_stretch_request.go.
+// scheduler/internal/loops/drain.go.
 
 const (
 	// StorePatience is the time for which a command or the stop of a node waits for such stores.
-	StorePatience = time.Duration(scheduler.DefaultDrainTimeout)
+	StorePatience = time.Duration(record.DefaultDrainTimeout)
 	// StoreRequestEvery is the time after which a request must be repeated to stay in force.
-	StoreRequestEvery = time.Duration(scheduler.StoreHold) / 6
+	StoreRequestEvery = time.Duration(record.StoreHold) / 6
 	storePoll         = 10 * time.Millisecond
 )
 
 // StoresBefore is scheduler.State.StoresBefore for the present state.
-func (n *Store) StoresBefore(cmd scheduler.Command) (need scheduler.NeededStores) {
+func (n *Store) StoresBefore(cmd record.Command) (need record.NeededStores) {
 	n.FSM.View(func(s *scheduler.State) { need = s.StoresBefore(cmd) })
 	return need
 }
 
 // RequestStores asks the loops that a command concerns for their stores, and waits for these up to
 // StoreRequestEvery. If the result awaits no loop, the command can follow without a loss.
-func (n *Store) RequestStores(ctx context.Context, cmd scheduler.Command) (scheduler.NeededStores, error) {
+func (n *Store) RequestStores(ctx context.Context, cmd record.Command) (record.NeededStores, error) {
 	need := n.StoresBefore(cmd)
 	if len(need.Loops) == 0 {
 		return need, nil
 	}
-	if _, err := n.ProposeWhileOverloaded(ctx, &scheduler.StoreLoops{Loops: need.Loops}); err != nil {
+	if _, err := n.ProposeWhileOverloaded(ctx, &record.StoreLoops{Loops: need.Loops}); err != nil {
 		return need, err
 	}
 	for until := time.Now().Add(StoreRequestEvery); ; {

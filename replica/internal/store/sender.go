@@ -8,7 +8,7 @@ import (
 
 	"farm/replica/internal/background"
 	"farm/replica/internal/logtypes"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The log serves commands in their order, so one sender can delay all others. A worker that empties
@@ -44,8 +44,8 @@ func (n *Store) NewSender() *Sender { return &Sender{store: n, answered: make(ch
 
 // Propose works like Store.Propose, but queues a command beyond the window. It waits while the
 // queues are full or the log is overloaded. If it returns an error, it does not call done.
-func (s *Sender) Propose(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
-	if r := s.store.checkCommand(cmd); r.Code != scheduler.OK {
+func (s *Sender) Propose(ctx context.Context, cmd record.Command, done func(record.Result, error)) error {
+	if r := s.store.checkCommand(cmd); r.Code != record.OK {
 		done(r, nil)
 		return nil
 	}
@@ -86,7 +86,7 @@ func (s *Sender) isFull() bool {
 	return s.unanswered.Load() >= window || s.weight.Load() >= logtypes.MaxEntryWeight
 }
 
-func (s *Sender) send(cmd []byte, weight int, done func(scheduler.Result, error)) error {
+func (s *Sender) send(cmd []byte, weight int, done func(record.Result, error)) error {
 	if s.store.sentBytes.Load() >= maxSentBytes {
 		return logtypes.ErrOverloaded
 	}

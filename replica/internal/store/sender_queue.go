@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // The commands beyond a window must not wait in the stream of their worker, because a broken stream
@@ -18,7 +18,7 @@ const maxQueuedBytes = min(8<<20, MaxEntry)
 type proposal struct {
 	command []byte
 	weight  int
-	done    func(scheduler.Result, error)
+	done    func(record.Result, error)
 	left    chan struct{} // closed when it leaves the queue; nil unless Flush waits for that
 }
 
@@ -56,7 +56,7 @@ func (s *Sender) sendQueued(ctx context.Context, p proposal) {
 			err = s.sendInTurn(ctx, p)
 		}
 		if err != nil {
-			p.done(scheduler.Result{}, err)
+			p.done(record.Result{}, err)
 		}
 		s.store.queuedBytes.Add(-int64(len(p.command)))
 	}

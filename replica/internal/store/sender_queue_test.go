@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"farm/replica/internal/logtypes"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 func TestQueuedReportsKeepTheirOrder(t *testing.T) {
@@ -16,15 +16,15 @@ func TestQueuedReportsKeepTheirOrder(t *testing.T) {
 			const reports = 1000
 			log := newStalledLog()
 			n := &Store{Log: log}
-			report := &scheduler.Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, Outcome: make([]byte, size)}
+			report := &record.Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, Outcome: make([]byte, size)}
 			var answered []int
 			go func() {
 				sender := n.NewSender()
 				for i := range reports {
-					sender.Propose(t.Context(), report, func(scheduler.Result, error) { answered = append(answered, i) })
+					sender.Propose(t.Context(), report, func(record.Result, error) { answered = append(answered, i) })
 				}
 				sender.Flush(t.Context())
-				n.Propose(&scheduler.Tick{}, func(scheduler.Result, error) { answered = append(answered, reports) })
+				n.Propose(&record.Tick{}, func(record.Result, error) { answered = append(answered, reports) })
 			}()
 			synctest.Wait()
 			if got := n.queuedBytes.Load(); got == 0 || got > maxQueuedBytes {
@@ -57,8 +57,8 @@ func TestQueueFailsAtAChangeOfLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := refusingLog{newStalledLog(), make(chan error, 1)}
 		deposed, result := errors.New("deposed"), make(chan error, 1)
-		commands := slices.Repeat([]scheduler.Command{&scheduler.Tick{}}, 2*leastWindow)
-		(&Store{Log: log}).ProposeAll(t.Context(), commands, func(_ []scheduler.Result, err error) { result <- err })
+		commands := slices.Repeat([]record.Command{&record.Tick{}}, 2*leastWindow)
+		(&Store{Log: log}).ProposeAll(t.Context(), commands, func(_ []record.Result, err error) { result <- err })
 		log.refusals <- deposed
 		log.answer(leastWindow)
 		if err := <-result; !errors.Is(err, deposed) || len(log.waiting) > 0 {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/replica/internal/logtypes"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // stalledLog takes all commands, and leaves their answers to the test.
@@ -36,8 +36,8 @@ func TestWindowFollowsTheSpeedOfTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := newStalledLog()
 		n := &Store{Log: log}
-		ignore := func(scheduler.Result, error) {}
-		report := &scheduler.Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success}
+		ignore := func(record.Result, error) {}
+		report := &record.Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success}
 		go func() {
 			for sender := n.NewSender(); sender.Propose(t.Context(), report, ignore) == nil; {
 			}
@@ -54,7 +54,7 @@ func TestWindowFollowsTheSpeedOfTheLog(t *testing.T) {
 		}
 		n.NewSender().Propose(t.Context(), report, ignore) // another worker passes the full window
 		for range 1000 {
-			n.Propose(&scheduler.Tick{}, ignore)
+			n.Propose(&record.Tick{}, ignore)
 		}
 		log.answer(1)
 		synctest.Wait()
@@ -69,10 +69,10 @@ func TestLargeReportsWaitOutsideTheLog(t *testing.T) {
 		const reports, size = 200, 400_000
 		log := newStalledLog()
 		sender := (&Store{Log: log}).NewSender()
-		report := &scheduler.Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, Outcome: make([]byte, size)}
+		report := &record.Complete{Task: "a", Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, Outcome: make([]byte, size)}
 		go func() {
 			for range reports {
-				err := sender.Propose(context.Background(), report, func(scheduler.Result, error) {})
+				err := sender.Propose(context.Background(), report, func(record.Result, error) {})
 				if err != nil {
 					t.Error(err)
 				}

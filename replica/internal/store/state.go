@@ -5,6 +5,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Machine has the methods of fsm.Machine that a node needs to serve clients and workers.
@@ -19,7 +20,7 @@ type Machine interface {
 
 	// These methods work only inside a view.
 	Pinned(index uint64, names []string) *scheduler.State
-	Moment(index uint64) *scheduler.Moment
+	Moment(index uint64) *record.ScanMoment
 	Part(chunk.Hash) []byte
 	InChunkFile(chunk.Hash) bool
 }
@@ -46,7 +47,7 @@ func (m State) ViewAt(fn func(s *scheduler.State, index uint64)) {
 type Applied struct {
 	Index, Term uint64
 	State       *scheduler.State
-	Commands    []scheduler.Command
-	Results     []scheduler.Result
-	Effects     []scheduler.Effect // valid only during the call that receives them
+	Commands    []record.Command
+	Results     []record.Result
+	Effects     []record.Effect // valid only during the call that receives them
 }

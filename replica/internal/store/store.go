@@ -10,6 +10,7 @@ import (
 
 	"farm/replica/internal/logtypes"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Store is this node's copy of the log and the state.
@@ -49,7 +50,7 @@ type Log interface {
 
 // MaxEntry is the largest size of a log entry in bytes. The largest command must fit: the end
 // of a task with the largest change, outcome and submissions.
-const MaxEntry = scheduler.MaxSubmitBytes + scheduler.MaxChangeBytes + scheduler.MaxOutcome + 128<<10
+const MaxEntry = record.MaxSubmitBytes + record.MaxChangeBytes + record.MaxOutcome + 128<<10
 
 // Leads reports whether this node leads. The state of a leader has reached the floor.
 func (n *Store) Leads() bool { return n.reign.Load() != nil }
@@ -102,11 +103,11 @@ func (n *Store) Level() (level uint64) {
 }
 
 // ReachedFloor reports whether the state has a feature level at which a node serves.
-func (n *Store) ReachedFloor() bool { return n.Level() >= scheduler.FloorLevel }
+func (n *Store) ReachedFloor() bool { return n.Level() >= record.FloorLevel }
 
 // Trust returns the Trust in the state.
-func (n *Store) Trust() *scheduler.Trust {
-	t := &scheduler.Trust{}
+func (n *Store) Trust() *record.Trust {
+	t := &record.Trust{}
 	n.FSM.View(func(s *scheduler.State) { t = s.Trust() })
 	return t
 }

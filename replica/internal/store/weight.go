@@ -1,6 +1,9 @@
 package store
 
-import "farm/scheduler"
+import (
+	"farm/scheduler"
+	"farm/scheduler/record"
+)
 
 // A command of a few bytes can store a whole task, job or schedule again. If a thousand clients
 // each retry a task with an output of 250 kB, these commands would share one log entry, which could
@@ -11,52 +14,52 @@ import "farm/scheduler"
 // The scheduler divides these into portions.
 
 // weigh returns the bytes of the state that a command stores again.
-func (n *Store) weigh(cmd scheduler.Command) (weight int) {
-	switch cmd := scheduler.WithoutToken(cmd); cmd.(type) {
-	case *scheduler.Submit, *scheduler.Complete, *scheduler.Upload, *scheduler.Tick: // too frequent for a needless lock
+func (n *Store) weigh(cmd record.Command) (weight int) {
+	switch cmd := record.WithoutToken(cmd); cmd.(type) {
+	case *record.Submit, *record.Complete, *record.Upload, *record.Tick: // too frequent for a needless lock
 	default:
 		n.FSM.View(func(s *scheduler.State) { weight = weightIn(s, cmd) })
 	}
 	return weight
 }
 
-func weightIn(s *scheduler.State, cmd scheduler.Command) int {
+func weightIn(s *scheduler.State, cmd record.Command) int {
 	switch c := cmd.(type) {
-	case *scheduler.Retry:
+	case *record.Retry:
 		return taskWeight(s.Task(c.ID))
-	case *scheduler.Replace:
+	case *record.Replace:
 		return taskWeight(s.Task(c.Task)) + jobWeight(s.Job(c.Job))
-	case *scheduler.Cancel:
+	case *record.Cancel:
 		return taskWeight(s.Task(c.ID))
-	case *scheduler.Hear:
+	case *record.Hear:
 		return taskWeight(s.Task(c.ID))
-	case *scheduler.RemoveTask: // the neighbours on its pages tend to be as large
+	case *record.RemoveTask: // the neighbours on its pages tend to be as large
 		return taskWeight(s.Task(c.ID))
-	case *scheduler.PurgeTask:
+	case *record.PurgeTask:
 		return taskWeight(s.Task(c.ID))
-	case *scheduler.SealJob:
+	case *record.SealJob:
 		return jobWeight(s.Job(c.ID))
-	case *scheduler.CancelJob:
+	case *record.CancelJob:
 		return jobWeight(s.Job(c.ID))
-	case *scheduler.AttendJob:
+	case *record.AttendJob:
 		return jobWeight(s.Job(c.ID))
-	case *scheduler.LimitJob:
+	case *record.LimitJob:
 		return jobWeight(s.Job(c.ID))
-	case *scheduler.LimitFailures:
+	case *record.LimitFailures:
 		return jobWeight(s.Job(c.ID))
-	case *scheduler.RaiseRetries:
+	case *record.RaiseRetries:
 		return jobWeight(s.Job(c.ID))
-	case *scheduler.SpeculateJob:
+	case *record.SpeculateJob:
 		return jobWeight(s.Job(c.ID))
-	case *scheduler.FireSchedule:
+	case *record.FireSchedule:
 		return scheduleWeight(s.Schedule(c.Name), len(c.Times))
-	case *scheduler.ChangeSchedule:
+	case *record.ChangeSchedule:
 		return scheduleWeight(s.Schedule(c.Name), 1)
 	}
 	return 0
 }
 
-func taskWeight(t *scheduler.TaskRecord) int {
+func taskWeight(t *record.Task) int {
 	if t == nil {
 		return 0
 	}
@@ -67,7 +70,7 @@ func taskWeight(t *scheduler.TaskRecord) int {
 	return weight
 }
 
-func jobWeight(j *scheduler.Job) int {
+func jobWeight(j *record.Job) int {
 	if j == nil {
 		return 0
 	}
@@ -75,7 +78,7 @@ func jobWeight(j *scheduler.Job) int {
 }
 
 // scheduleWeight counts the body once for the schedule, and once for each task that it submits.
-func scheduleWeight(x *scheduler.Schedule, tasks int) int {
+func scheduleWeight(x *record.Schedule, tasks int) int {
 	if x == nil {
 		return 0
 	}

@@ -18,6 +18,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Clients and handlers describe a transaction by the stamps of their reads and the variables to set.
@@ -31,8 +32,8 @@ const MaxCommitSets = 4_096
 // PlanAccess turns the sets of a transaction into writes. All tokens must apply to its namespaces.
 // The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is final. warn gets the notices about ignored fields.
 func (n *Values) PlanAccess(a *api.Access, warn func(string), tokens ...string) (*api.Access, error) {
-	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > scheduler.MaxImports {
-		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", scheduler.MaxImports, MaxCommitSets)
+	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > record.MaxImports {
+		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", record.MaxImports, MaxCommitSets)
 	}
 	sets, dropped := map[string][]*api.SetKey{}, map[string]bool{}
 	for _, q := range a.GetSets() {
@@ -106,7 +107,7 @@ func CheckNamespace(s *scheduler.State, name string, tokens ...string) *api.Erro
 		return errs.API(api.Code_INVALID, "%v", err)
 	}
 	for _, token := range tokens {
-		if r := s.PermitsNamespace(token, name); r.Code != scheduler.OK {
+		if r := s.PermitsNamespace(token, name); r.Code != record.OK {
 			return errs.API(api.Code_DENIED, "%s%s", r.Detail, tokenAdvice(s.Token(token), name))
 		}
 	}
@@ -115,8 +116,8 @@ func CheckNamespace(s *scheduler.State, name string, tokens ...string) *api.Erro
 
 // tokenAdvice names the command that creates a token for handlers with one more namespace. It returns "" for other
 // tokens, and for nil.
-func tokenAdvice(t *scheduler.Token, name string) string {
-	if t == nil || len(t.Handlers) == 0 || t.CoversNamespace(name).Code == scheduler.OK {
+func tokenAdvice(t *record.Token, name string) string {
+	if t == nil || len(t.Handlers) == 0 || t.CoversNamespace(name).Code == record.OK {
 		return ""
 	}
 	var flags strings.Builder
@@ -141,18 +142,18 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 	n.store.FSM.View(func(s *scheduler.State) {
 		isDeployed = s.DeploymentOf(w.Namespace) != nil
 		if !w.Drop {
-			s.StoredItems(w.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
+			s.StoredItems(w.Namespace, 0, func(it record.Item, _ uint64) { list = append(list, it) })
 		}
 	})
 	assigned := map[string]bool{}
 	for _, q := range sets {
 		assigned["v/"+q.Key] = true
 	}
-	onlyHead := func(it scheduler.Item) bool { return namespace.IsVariable(it.Key) && !assigned[it.Key] }
-	onlyTypes := func(it scheduler.Item) bool { // no transaction can write such a value again after changing it
-		return assigned[it.Key] && it.Manifest != nil && it.Manifest.Size > scheduler.MaxChangeBytes
+	onlyHead := func(it record.Item) bool { return namespace.IsVariable(it.Key) && !assigned[it.Key] }
+	onlyTypes := func(it record.Item) bool { // no transaction can write such a value again after changing it
+		return assigned[it.Key] && it.Manifest != nil && it.Manifest.Size > record.MaxChangeBytes
 	}
-	before, release, err := n.LoadItems(slices.DeleteFunc(slices.Clone(list), func(it scheduler.Item) bool { return onlyHead(it) || onlyTypes(it) }))
+	before, release, err := n.LoadItems(slices.DeleteFunc(slices.Clone(list), func(it record.Item) bool { return onlyHead(it) || onlyTypes(it) }))
 	if err != nil {
 		return err
 	}
@@ -185,8 +186,8 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 			continue
 		}
 		*size += d.Size()
-		if *size > scheduler.MaxChangeBytes {
-			return errs.Final(api.Code_LIMIT, "the values of the transaction have more than %d bytes", scheduler.MaxChangeBytes)
+		if *size > record.MaxChangeBytes {
+			return errs.Final(api.Code_LIMIT, "the values of the transaction have more than %d bytes", record.MaxChangeBytes)
 		}
 		d.Apply(after)
 	}
@@ -224,10 +225,10 @@ func NamespaceError(ns, key string, err error) *api.Error {
 }
 
 // DeltaOf converts a change of package namespace for the scheduler.
-func DeltaOf(d namespace.Delta) scheduler.Delta {
-	c := scheduler.Delta{Delete: d.Delete}
+func DeltaOf(d namespace.Delta) record.Delta {
+	c := record.Delta{Delete: d.Delete}
 	for k, v := range d.Put {
-		c.Put = append(c.Put, scheduler.Item{Key: k, Value: v})
+		c.Put = append(c.Put, record.Item{Key: k, Value: v})
 	}
 	c.Sort()
 	return c

@@ -7,6 +7,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/namespace"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Files has the chunks that a node stores as files. *copies.Keeper implements it, and describes the methods.
@@ -40,15 +41,15 @@ func beginsVariable(b []byte) bool {
 
 // commitMessage commits the chunks of one message together, after it has stored those that belong into files.
 func (n *Values) commitMessage(ctx context.Context, owner string, message []chunk.Chunk) error {
-	var inLog, ofFiles []*scheduler.Upload
+	var inLog, ofFiles []*record.Upload
 	var files []chunk.Chunk
 	for _, c := range message {
 		if c.Staged == "" && (n.store.InMemory || BelongsInLog(len(c.Bytes), func() []byte { return c.Bytes })) {
-			inLog = append(inLog, &scheduler.Upload{Owner: owner, Hash: c.Hash, Bytes: c.Bytes})
+			inLog = append(inLog, &record.Upload{Owner: owner, Hash: c.Hash, Bytes: c.Bytes})
 			continue
 		}
 		files = append(files, c)
-		ofFiles = append(ofFiles, &scheduler.Upload{Owner: owner, Hash: c.Hash, FileBytes: uint64(c.Size())})
+		ofFiles = append(ofFiles, &record.Upload{Owner: owner, Hash: c.Hash, FileBytes: uint64(c.Size())})
 	}
 	if len(files) == 0 {
 		return n.commitUploads(ctx, inLog)
@@ -65,7 +66,7 @@ func (n *Values) commitMessage(ctx context.Context, owner string, message []chun
 }
 
 // checkDiskSpace returns the refusal that uploads would get because of full disks, so that their files do not take the last space.
-func (n *Values) checkDiskSpace(uploads []*scheduler.Upload) (err error) {
+func (n *Values) checkDiskSpace(uploads []*record.Upload) (err error) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, u := range uploads {
 			if err = uploadError(s.RoomForUpload(u)); err != nil {

@@ -14,6 +14,7 @@ import (
 	"farm/internal/work/warning"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // chunksPerRead is the number of chunks that are read before the state is unlocked.
@@ -34,7 +35,7 @@ func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.C
 }
 
 // commitUploads commits the uploads of one message. The log gets at most store.UploadWindow bytes at a time.
-func (n *Values) commitUploads(ctx context.Context, uploads []*scheduler.Upload) error {
+func (n *Values) commitUploads(ctx context.Context, uploads []*record.Upload) error {
 	var size int64
 	for _, u := range uploads {
 		size += int64(len(u.Bytes))
@@ -52,15 +53,15 @@ func (n *Values) commitUploads(ctx context.Context, uploads []*scheduler.Upload)
 }
 
 // uploadError returns the error for the result of an upload, or nil if the farm has the chunk.
-func uploadError(r scheduler.Result) error {
+func uploadError(r record.Result) error {
 	switch {
-	case r.Code == scheduler.OK, r.Code == scheduler.Duplicate:
+	case r.Code == record.OK, r.Code == record.Duplicate:
 		return nil
-	case r.Code == scheduler.Stale:
+	case r.Code == record.Stale:
 		return errFenced
 	case r.Full:
 		return &transfer.RefusedError{Err: warning.UploadsFull(r.Detail)}
-	case r.Code == scheduler.Limit:
+	case r.Code == record.Limit:
 		return errs.Final(api.Code_LIMIT, "%s", r.Detail)
 	}
 	return errs.Final(api.Code_INVALID, "%s", r.Detail)

@@ -15,6 +15,7 @@ import (
 	"farm/internal/namespace"
 	"farm/replica/internal/store"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Values reads and stores the values of namespaces, and plans changes of them.
@@ -53,7 +54,7 @@ const (
 var ErrChanged = errors.New("the value changed while it was read")
 
 // ItemList is a list of items. Large values are stored as chunks.
-type ItemList []scheduler.Item
+type ItemList []record.Item
 
 // ChunkedBytes returns the size of the large values.
 func (list ItemList) ChunkedBytes() (size int64) {
@@ -100,11 +101,11 @@ func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func()
 }
 
 // LoadItem returns the complete value of an item.
-func (n *Values) LoadItem(it scheduler.Item) ([]byte, error) {
+func (n *Values) LoadItem(it record.Item) ([]byte, error) {
 	if it.Manifest == nil {
 		return it.Value, nil
 	}
-	b, err := transfer.AssembleIfFits(*it.Manifest, scheduler.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	b, err := transfer.AssembleIfFits(*it.Manifest, record.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return n.ReadChunks(n.ctx, hashes, have)
 	})
 	if errors.Is(err, chunk.ErrMismatch) {
@@ -115,7 +116,7 @@ func (n *Values) LoadItem(it scheduler.Item) ([]byte, error) {
 
 // LoadHead returns the part of a large variable before its data. It returns other items
 // completely.
-func (n *Values) LoadHead(it scheduler.Item) ([]byte, error) {
+func (n *Values) LoadHead(it record.Item) ([]byte, error) {
 	if it.Manifest == nil || !namespace.IsVariable(it.Key) {
 		return n.LoadItem(it)
 	}
@@ -137,7 +138,7 @@ func (n *Values) LoadHead(it scheduler.Item) ([]byte, error) {
 // LoaderOf returns a function that loads the large variables of list.
 func (n *Values) LoaderOf(list ItemList) namespace.Loader {
 	return func(key string) (b []byte, release func(), err error) {
-		i := slices.IndexFunc(list, func(it scheduler.Item) bool { return it.Key == key })
+		i := slices.IndexFunc(list, func(it record.Item) bool { return it.Key == key })
 		if release, err = n.ReserveMemory(list[i : i+1].ChunkedBytes()); err != nil {
 			return nil, nil, err
 		}
@@ -163,7 +164,7 @@ func (n *Values) FindAndLoad(find func(s *scheduler.State) ItemList) (items name
 }
 
 // MoveToChunks commits the large values of a change as chunks, and replaces them by manifests.
-func (n *Values) MoveToChunks(ctx context.Context, ns string, c *scheduler.Delta) error {
+func (n *Values) MoveToChunks(ctx context.Context, ns string, c *record.Delta) error {
 	inlineBytes := uint64(0) // bytes of the namespace that are not in chunks
 	n.store.FSM.View(func(s *scheduler.State) {
 		if x := s.Namespace(ns); x != nil {

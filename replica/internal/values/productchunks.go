@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // A worker machine may read the large results and the files that its tasks get from the earlier jobs of a pipeline. A task with
@@ -13,7 +14,7 @@ import (
 
 // inProducts looks in the products that tasks get for their own inputs. It returns a task of each job that also gets
 // all products of an earlier one.
-func (f *chunkFinder) inProducts(s *scheduler.State, tasks []*scheduler.TaskRecord) (reducing []string) {
+func (f *chunkFinder) inProducts(s *scheduler.State, tasks []*record.Task) (reducing []string) {
 	listed := map[string]bool{}
 	for _, t := range tasks {
 		if f.left == 0 || !s.Pipelines.IsOpenStage(t.Job) {
@@ -22,9 +23,9 @@ func (f *chunkFinder) inProducts(s *scheduler.State, tasks []*scheduler.TaskReco
 		t = s.Task(t.ID) // the record of a second attempt lacks some fields
 		for i, earlier := range s.Pipelines.EarlierOf(t) {
 			switch {
-			case earlier.Use == scheduler.FromEach:
+			case earlier.Use == record.FromEach:
 				eachManifest(s, t, i, 0, f.in)
-			case earlier.Use == scheduler.FromAll && !listed[t.Job]:
+			case earlier.Use == record.FromAll && !listed[t.Job]:
 				listed[t.Job], reducing = true, append(reducing, t.ID)
 			}
 		}
@@ -46,8 +47,8 @@ const producersPerRead = 4096
 
 // eachManifest calls fn with the manifests of the products that a task gets from one of its earlier jobs, from a position on. A
 // manifest can be nil. If products remain, more is true, and next is the position of the first one.
-func eachManifest(s *scheduler.State, t *scheduler.TaskRecord, earlier int, from uint64, fn func(*chunk.Manifest)) (next uint64, more bool) {
-	var last *scheduler.TaskRecord
+func eachManifest(s *scheduler.State, t *record.Task, earlier int, from uint64, fn func(*chunk.Manifest)) (next uint64, more bool) {
+	var last *record.Task
 	read := 0
 	for x := range s.Pipelines.Products(t, earlier, from) {
 		switch {
@@ -101,11 +102,11 @@ func (r *reducedChunks) put(key stageKey, chunks map[chunk.Hash]bool) {
 // chunksFor returns the chunks for the stage of a task, or nil if the task no longer runs.
 func (r *reducedChunks) chunksFor(task string, view func(func(*scheduler.State))) map[chunk.Hash]bool {
 	var key stageKey
-	var earlier []scheduler.EarlierJob
-	whileRunning := func(fn func(*scheduler.State, *scheduler.TaskRecord)) (runs bool) {
+	var earlier []record.EarlierJob
+	whileRunning := func(fn func(*scheduler.State, *record.Task)) (runs bool) {
 		view(func(s *scheduler.State) {
 			t := s.Task(task)
-			if t == nil || t.State != scheduler.Running {
+			if t == nil || t.State != record.Running {
 				return
 			}
 			now := stageKey{t.Job, s.Job(t.Job).Created}
@@ -119,7 +120,7 @@ func (r *reducedChunks) chunksFor(task string, view func(func(*scheduler.State))
 		})
 		return runs
 	}
-	if !whileRunning(func(s *scheduler.State, t *scheduler.TaskRecord) { earlier = s.Pipelines.EarlierOf(t) }) {
+	if !whileRunning(func(s *scheduler.State, t *record.Task) { earlier = s.Pipelines.EarlierOf(t) }) {
 		return nil
 	}
 	r.collecting.Lock()
@@ -137,8 +138,8 @@ func (r *reducedChunks) chunksFor(task string, view func(func(*scheduler.State))
 		}
 	}
 	for i, e := range earlier {
-		for next, more := uint64(0), e.Use == scheduler.FromAll; more; {
-			if !whileRunning(func(s *scheduler.State, t *scheduler.TaskRecord) { next, more = eachManifest(s, t, i, next, add) }) {
+		for next, more := uint64(0), e.Use == record.FromAll; more; {
+			if !whileRunning(func(s *scheduler.State, t *record.Task) { next, more = eachManifest(s, t, i, next, add) }) {
 				return nil
 			}
 		}

@@ -7,12 +7,12 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/namespace"
 	"farm/internal/value"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // LoadReplaced is LoadItem for an item that may be about to get a new value. Of a large variable it returns only the first
 // chunk if that has all the types that the new value must fit. This chunk is never in a file, so a lost variable has it too.
-func (n *Values) LoadReplaced(it scheduler.Item) ([]byte, error) {
+func (n *Values) LoadReplaced(it record.Item) ([]byte, error) {
 	if it.Manifest == nil || !namespace.IsVariable(it.Key) {
 		return n.LoadItem(it)
 	}
@@ -32,7 +32,7 @@ func (n *Values) Unchanged(list ItemList, d namespace.Delta, prepared *chunk.Man
 	if len(d.Put) != 1 || len(d.Delete) > 0 {
 		return false
 	}
-	return slices.ContainsFunc(list, func(it scheduler.Item) bool {
+	return slices.ContainsFunc(list, func(it record.Item) bool {
 		switch {
 		case it.Manifest == nil || d.Put[it.Key] == nil:
 			return false

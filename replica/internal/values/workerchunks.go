@@ -4,6 +4,7 @@ import (
 	"farm/internal/chunk"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // OfWorker reports for each of the chunks whether a task, read or sprint on a worker refers to it.
@@ -82,7 +83,7 @@ func (f *chunkFinder) inEachOnce(manifests []*chunk.Manifest) {
 }
 
 // inResults looks in the results that a task folds or depends on.
-func (f *chunkFinder) inResults(s *scheduler.State, t *scheduler.TaskRecord) {
+func (f *chunkFinder) inResults(s *scheduler.State, t *record.Task) {
 	look := func(id string) {
 		if id == "" || f.left == 0 {
 			return
@@ -103,7 +104,7 @@ func (f *chunkFinder) inNamespaces(s *scheduler.State, names []string, scanned m
 	for _, name := range names {
 		if n := s.Namespace(name); n != nil && n.ChunkedBytes > 0 && f.left > 0 && !scanned[name] {
 			scanned[name] = true
-			s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) { f.in(it.Manifest) })
+			s.StoredItems(name, 0, func(it record.Item, _ uint64) { f.in(it.Manifest) })
 		}
 	}
 }

@@ -8,11 +8,12 @@ import (
 	"farm/internal/work/nsimport"
 	"farm/replica/apiconv"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // AddWritingCalls marks the imports of submissions as written in which they call code that seems to
 // change them. The log carries the result, so other nodes need not come to the same one.
-func (n *Values) AddWritingCalls(submits ...*scheduler.Submit) {
+func (n *Values) AddWritingCalls(submits ...*record.Submit) {
 	var known map[string]*nsimport.Members
 	members := func(name string) *nsimport.Members {
 		if known == nil {
@@ -28,10 +29,10 @@ func (n *Values) AddWritingCalls(submits ...*scheduler.Submit) {
 			continue
 		}
 		imports := c.Options.Sharing.Imports
-		if len(imports) > scheduler.MaxImports || !slices.ContainsFunc(imports, func(im scheduler.Import) bool { return !im.Written }) {
+		if len(imports) > record.MaxImports || !slices.ContainsFunc(imports, func(im record.Import) bool { return !im.Written }) {
 			continue
 		}
-		work, err := apiconv.Work(&scheduler.TaskRecord{ID: c.ID, Kind: c.Kind, Body: c.Body})
+		work, err := apiconv.Work(&record.Task{ID: c.ID, Kind: c.Kind, Body: c.Body})
 		if err != nil {
 			continue
 		}
@@ -46,7 +47,7 @@ func (n *Values) AddWritingCalls(submits ...*scheduler.Submit) {
 func (n *Values) membersOf(name string) *nsimport.Members {
 	m, items := &nsimport.Members{Variables: map[string]bool{}, Sources: map[string][]string{}}, namespace.Items{}
 	n.store.FSM.View(func(s *scheduler.State) {
-		s.StoredItems(name, 0, func(it scheduler.Item, _ uint64) {
+		s.StoredItems(name, 0, func(it record.Item, _ uint64) {
 			if variable, ok := strings.CutPrefix(it.Key, "v/"); ok {
 				m.Variables[variable] = true
 			} else if it.Manifest == nil {

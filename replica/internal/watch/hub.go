@@ -11,7 +11,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/replica/internal/store"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Limits of a hub.
@@ -39,7 +39,7 @@ type watchedTask struct {
 	size     int
 	progress *api.Progress
 	watchers map[*Watcher]bool
-	state    scheduler.TaskState // newest state that the watchers know
+	state    record.TaskState // newest state that the watchers know
 	finished bool
 }
 
@@ -179,9 +179,9 @@ func (h *Hub) SendStates(a store.Applied) {
 	}
 }
 
-func returnsTasks(c scheduler.Command) bool {
-	switch scheduler.WithoutToken(c).(type) {
-	case *scheduler.WorkerLost, *scheduler.WorkerUp, *scheduler.OrderWorker, *scheduler.Return:
+func returnsTasks(c record.Command) bool {
+	switch record.WithoutToken(c).(type) {
+	case *record.WorkerLost, *record.WorkerUp, *record.OrderWorker, *record.Return:
 		return true
 	}
 	return false
@@ -189,7 +189,7 @@ func returnsTasks(c scheduler.Command) bool {
 
 // sendState sends a new state to the watchers. It omits final states, because the finished task
 // follows.
-func (t *watchedTask) sendState(state scheduler.TaskState) {
+func (t *watchedTask) sendState(state record.TaskState) {
 	if len(t.watchers) > 0 && state != t.state && !state.Final() {
 		t.state = state
 		t.send(&api.Event{Event: &api.Event_State{State: state.String()}})
@@ -197,7 +197,7 @@ func (t *watchedTask) sendState(state scheduler.TaskState) {
 }
 
 // Ended records that a task has finished. The apply path calls it.
-func (h *Hub) Ended(t *scheduler.TaskRecord) {
+func (h *Hub) Ended(t *record.Task) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if x := h.tasks[t.ID]; x != nil {
@@ -208,7 +208,7 @@ func (h *Hub) Ended(t *scheduler.TaskRecord) {
 // Watch registers a watcher of a task. state is the current state of the task. The new
 // watcher's channel contains this state and the output so far. The caller must hold the lock of
 // the scheduler's state, so that the task cannot change meanwhile.
-func (h *Hub) Watch(id string, state scheduler.TaskState) (*Watcher, error) {
+func (h *Hub) Watch(id string, state record.TaskState) (*Watcher, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.watchers >= MaxWatchers {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 // Output and progress can arrive after the end of their task. Watchers still get them, but the
@@ -16,7 +16,7 @@ func TestLateOutput(t *testing.T) {
 	far := func(id string) { h.AddProgress(&api.Progress{Task: id, Attempt: 1, Done: 1}) }
 	end := func(id string) {
 		delete(live, id)
-		h.Ended(&scheduler.TaskRecord{ID: id})
+		h.Ended(&record.Task{ID: id})
 	}
 	watch := func(id string) *Watcher {
 		w, err := h.Watch(id, 0)

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 type export struct {
-	items    []scheduler.Item
+	items    []record.Item
 	receipts []byte
 }
 
@@ -19,7 +19,7 @@ type export struct {
 func (f *farm) export(namespace string) *export {
 	const pageBytes = 300
 	e := &export{}
-	f.StoredItems(namespace, 0, func(it scheduler.Item, _ uint64) { e.items = append(e.items, it) })
+	f.StoredItems(namespace, 0, func(it record.Item, _ uint64) { e.items = append(e.items, it) })
 	if len(e.items) == 0 {
 		return nil
 	}
@@ -33,17 +33,17 @@ func (f *farm) export(namespace string) *export {
 }
 
 func (f *farm) importInto(namespace string, e *export) bool {
-	change := scheduler.Delta{At: 1, Put: slices.Clone(e.items)}
+	change := record.Delta{At: 1, Put: slices.Clone(e.items)}
 	if len(e.receipts) == 0 {
-		return f.change(namespace, scheduler.Patch, change.Encode())
+		return f.change(namespace, record.Patch, change.Encode())
 	}
 	m, chunks := chunk.Salt{}.Split(e.receipts)
 	for _, c := range chunks {
-		f.do(&scheduler.Upload{Hash: c.Hash, Bytes: c.Bytes})
+		f.do(&record.Upload{Hash: c.Hash, Bytes: c.Bytes})
 	}
-	change.Put = append(change.Put, scheduler.Item{Key: scheduler.ReceiptsItem, Manifest: &m})
+	change.Put = append(change.Put, record.Item{Key: record.ReceiptsItem, Manifest: &m})
 	change.Sort()
-	return f.change(namespace, scheduler.PatchChunks, change.Encode())
+	return f.change(namespace, record.PatchChunks, change.Encode())
 }
 
 // The farm refuses damaged receipts, or works with them. It never panics, and always loads again.
@@ -68,8 +68,8 @@ func TestDamagedReceiptsNeverStopAFarm(t *testing.T) {
 			if err != nil && f.script.isGuard(f.script.all()[end]) {
 				_, _ = f.exec(f.script.all()[end], true) // any answer will do
 			}
-			f.change("c0", scheduler.Restore, scheduler.RestoreBody(1))
-			f.change("copy", scheduler.Fork, scheduler.ForkBody("c0"))
+			f.change("c0", record.Restore, record.RestoreBody(1))
+			f.change("copy", record.Fork, record.ForkBody("c0"))
 			f.remove(f.script.allNamespaces()...)
 			f.load()
 			if err := f.CheckRecords(func() error { return nil }); err != nil {
@@ -98,7 +98,7 @@ func TestEditInForksNeverAdvisesToRemoveTheOriginals(t *testing.T) {
 	f, _ := inEmptyFarm(script{prefix: "c", members: 2, commands: []command{setup, loop}})
 	originals, forks := []string{"c0", "c1"}, []string{"f0", "f1"}
 	for i, name := range forks {
-		f.change(name, scheduler.Fork, scheduler.ForkBody(originals[i]))
+		f.change(name, record.Fork, record.ForkBody(originals[i]))
 	}
 	for _, id := range []string{setup.id, loop.id} {
 		if a := f.Ledgers().AnewAfterEdit(id, forks); !slices.Equal(a.Remove, forks) || !a.NeedsNewIDs {

@@ -16,6 +16,7 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/work/group"
 	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 type records map[string][]byte
@@ -61,9 +62,9 @@ func newFarm() *farm {
 	f := &farm{records: records{}, cells: map[string]cell{}, patience: math.MaxInt, changers: map[string][]string{}, releases: map[string]int{}}
 	f.load()
 	f.Advance(int64(time.Hour))
-	f.must(&scheduler.RaiseLevel{Level: scheduler.NewestLevel})
-	f.must(&scheduler.AdoptWork{})
-	f.must(&scheduler.WorkerUp{Worker: "w", Node: "w", Incarnation: 1, Slots: 64, Has: []string{"level:10", "level:11", "level:12", "level:9"}})
+	f.must(&record.RaiseLevel{Level: record.NewestLevel})
+	f.must(&record.AdoptWork{})
+	f.must(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 1, Slots: 64, Has: []string{"level:10", "level:11", "level:12", "level:9"}})
 	return f
 }
 
@@ -78,15 +79,15 @@ func (f *farm) load() {
 	}
 }
 
-func (f *farm) do(c scheduler.Command) scheduler.Result {
+func (f *farm) do(c record.Command) record.Result {
 	f.Advance(f.Now() + 1)
 	r := f.Step(c)
 	f.Effects()
 	return r
 }
 
-func (f *farm) must(c scheduler.Command) {
-	if r := f.do(c); r.Code != scheduler.OK {
+func (f *farm) must(c record.Command) {
+	if r := f.do(c); r.Code != record.OK {
 		panic(fmt.Sprintf("%T: %s", c, r.Detail))
 	}
 }
@@ -132,26 +133,26 @@ func (f *farm) wait(d time.Duration) {
 // attempt is a cell that runs in a namespace.
 type attempt struct {
 	*farm
-	task    *scheduler.TaskRecord
-	report  *scheduler.Complete
+	task    *record.Task
+	report  *record.Complete
 	changes map[string]string
 	value   uint64
 }
 
-func (f *farm) run(t *scheduler.TaskRecord) *scheduler.Complete {
+func (f *farm) run(t *record.Task) *record.Complete {
 	a := &attempt{farm: f, task: t, changes: map[string]string{}}
-	a.report = &scheduler.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch,
-		BaseVersion: f.Namespace(t.Namespace).Version, Status: scheduler.Success}
+	a.report = &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch,
+		BaseVersion: f.Namespace(t.Namespace).Version, Status: record.Success}
 	for _, s := range f.cells[wire.NewReader(t.ReadBody()[1:]).String()] {
 		a.execute(s)
 	}
-	if a.report.Status != scheduler.Success {
+	if a.report.Status != record.Success {
 		a.report.Submits = nil
 		return a.report
 	}
 	for _, key := range slices.Sorted(maps.Keys(a.changes)) {
 		if before, _ := f.Item(t.Namespace, key); string(before) != a.changes[key] {
-			a.report.Delta.Put = append(a.report.Delta.Put, scheduler.Item{Key: key, Value: []byte(a.changes[key])})
+			a.report.Delta.Put = append(a.report.Delta.Put, record.Item{Key: key, Value: []byte(a.changes[key])})
 		}
 	}
 	a.report.Outcome = field(fmt.Sprint(a.value))
@@ -171,7 +172,7 @@ func (a *attempt) item(key string) string {
 	stored, _ := a.Item(a.task.Namespace, key)
 	text := cmp.Or(a.changes[key], string(stored))
 	if text == "" {
-		a.report.Status, a.report.Cause = scheduler.Permanent, "undefined: "+key
+		a.report.Status, a.report.Cause = record.Permanent, "undefined: "+key
 	}
 	return text
 }
@@ -196,7 +197,7 @@ func (a *attempt) assign(name string, value uint64) {
 
 func (a *attempt) send(to string, delay time.Duration, s statement) {
 	id := fmt.Sprint(cmp.Or(a.SubtaskBase(a.task), a.task.ID), "/", len(a.report.Submits)+1)
-	a.report.Submits = append(a.report.Submits, &scheduler.Submit{ID: id, Namespace: to, Kind: scheduler.Run, Body: a.body(cell{s}), Delay: int64(delay)})
+	a.report.Submits = append(a.report.Submits, &record.Submit{ID: id, Namespace: to, Kind: record.Run, Body: a.body(cell{s}), Delay: int64(delay)})
 }
 
 func (a *attempt) execute(s statement) {
@@ -239,12 +240,12 @@ var (
 )
 
 // refusal is the answer for which the command exits with 4.
-type refusal struct{ scheduler.Result }
+type refusal struct{ record.Result }
 
 func (r *refusal) Error() string { return r.Detail }
 
-func answerOf(r scheduler.Result) error {
-	if r.Code == scheduler.OK || r.Code == scheduler.Duplicate {
+func answerOf(r record.Result) error {
+	if r.Code == record.OK || r.Code == record.Duplicate {
 		return nil
 	}
 	return &refusal{r}
@@ -285,8 +286,8 @@ func (f *farm) set(c command, names []string) error {
 		if f.isInterrupted() {
 			return errInterrupted
 		}
-		delta := scheduler.Delta{Put: []scheduler.Item{{Key: "v/" + s.name, Value: fmt.Append(nil, s.k)}}}
-		task := &scheduler.Submit{ID: f.generatedID(), Namespace: name, Kind: scheduler.Patch, Naming: scheduler.Naming{Variable: s.name, SetID: c.id}}
+		delta := record.Delta{Put: []record.Item{{Key: "v/" + s.name, Value: fmt.Append(nil, s.k)}}}
+		task := &record.Submit{ID: f.generatedID(), Namespace: name, Kind: record.Patch, Naming: record.Naming{Variable: s.name, SetID: c.id}}
 		if c.id != "" {
 			task.ID = fmt.Sprintf("set-%.12x-%.12x", sha256.Sum256([]byte(c.id+name+s.name)), sha256.Sum256(delta.Encode()))
 		}
@@ -301,10 +302,10 @@ func (f *farm) set(c command, names []string) error {
 	return nil
 }
 
-func (f *farm) open(c *scheduler.OpenStep) scheduler.Result {
+func (f *farm) open(c *record.OpenStep) record.Result {
 	r := f.do(c)
 	if r.Leftover {
-		f.must(&scheduler.ChangeStep{ID: c.ID, Change: scheduler.RemoveStep})
+		f.must(&record.ChangeStep{ID: c.ID, Change: record.RemoveStep})
 		f.wait(0)
 		r = f.do(c)
 	}
@@ -313,28 +314,28 @@ func (f *farm) open(c *scheduler.OpenStep) scheduler.Result {
 
 func (f *farm) loop(c command, names []string, resumes bool) error {
 	const anyLosses = 5 // such a limit prevents stretches, which the model of the worker lacks
-	part := &scheduler.Submit{Kind: scheduler.Run, Body: f.body(c.cell), Options: &scheduler.TaskOptions{}}
+	part := &record.Submit{Kind: record.Run, Body: f.body(c.cell), Options: &record.TaskOptions{}}
 	part.Options.FailAfterLosses = anyLosses
 	id := cmp.Or(c.id, f.generatedID())
-	if err := answerOf(f.open(&scheduler.OpenStep{ID: id, Group: names, Rounds: c.rounds, Task: part, Resume: resumes})); err != nil {
+	if err := answerOf(f.open(&record.OpenStep{ID: id, Group: names, Rounds: c.rounds, Task: part, Resume: resumes})); err != nil {
 		return err
 	}
 	if err := f.await(); err != nil {
 		if !f.isKilled {
-			f.must(&scheduler.ChangeStep{ID: id, Change: scheduler.StopStep})
+			f.must(&record.ChangeStep{ID: id, Change: record.StopStep})
 		}
 		return err
 	}
-	if f.StepInfo(id, nil).State != scheduler.Succeeded {
+	if f.StepInfo(id, nil).State != record.Succeeded {
 		return errFailed
 	}
 	return nil
 }
 
 func (f *farm) step(c command, names []string, resumes bool) (values string, err error) {
-	open := &scheduler.OpenStep{ID: cmp.Or(c.id, f.generatedID()), Group: names, Watched: true, Resume: resumes}
+	open := &record.OpenStep{ID: cmp.Or(c.id, f.generatedID()), Group: names, Watched: true, Resume: resumes}
 	if resumes {
-		open.Task = &scheduler.Submit{Kind: scheduler.Run, Body: f.body(c.cell)}
+		open.Task = &record.Submit{Kind: record.Run, Body: f.body(c.cell)}
 	}
 	r := f.open(open)
 	if err := answerOf(r); err != nil {
@@ -344,12 +345,12 @@ func (f *farm) step(c command, names []string, resumes bool) (values string, err
 	for position := range names {
 		ids = append(ids, group.TaskID(open.ID, position))
 	}
-	if r.Code == scheduler.Duplicate { // the step gets no record
+	if r.Code == record.Duplicate { // the step gets no record
 		return f.submitAll(c, "", names, ids)
 	}
 	values, err = f.submitAll(c, open.ID, names, ids)
 	if err != nil && !f.isKilled {
-		f.do(&scheduler.ChangeStep{ID: open.ID, Change: scheduler.SealStep})
+		f.do(&record.ChangeStep{ID: open.ID, Change: record.SealStep})
 	}
 	if err == nil && len(f.StepDetails(open.ID, nil).Failed) > 0 {
 		err = errFailed
@@ -363,11 +364,11 @@ func (f *farm) submitAll(c command, step string, names, ids []string) (values st
 		if f.isInterrupted() {
 			return "", errInterrupted
 		}
-		if err := answerOf(f.do(&scheduler.Submit{ID: ids[i], Namespace: name, Kind: scheduler.Run, Body: body, Step: step})); err != nil {
+		if err := answerOf(f.do(&record.Submit{ID: ids[i], Namespace: name, Kind: record.Run, Body: body, Step: step})); err != nil {
 			return "", err
 		}
 		if t := f.Task(ids[i]); t.Namespace != name || !bytes.Equal(t.ReadBody(), body) {
-			return "", &refusal{scheduler.Result{Code: scheduler.Conflict, Detail: "the task exists with different work"}}
+			return "", &refusal{record.Result{Code: record.Conflict, Detail: "the task exists with different work"}}
 		}
 	}
 	// A skipped command waits for nothing, so the work of a killed client can outlast several of them.
@@ -379,7 +380,7 @@ func (f *farm) submitAll(c command, step string, names, ids []string) (values st
 	}
 	for _, id := range ids {
 		t := f.Task(id)
-		if t.State != scheduler.Succeeded {
+		if t.State != record.Succeeded {
 			return "", errFailed
 		}
 		values += fmt.Sprintf(" %q", t.Outcome)
@@ -388,16 +389,16 @@ func (f *farm) submitAll(c command, step string, names, ids []string) (values st
 }
 
 // change runs a task that changes a whole namespace, and reports whether it has succeeded.
-func (f *farm) change(namespace string, kind scheduler.Kind, body []byte) bool {
+func (f *farm) change(namespace string, kind record.Kind, body []byte) bool {
 	id := f.generatedID()
-	r := f.do(&scheduler.Submit{ID: id, Namespace: namespace, Kind: kind, Body: body})
+	r := f.do(&record.Submit{ID: id, Namespace: namespace, Kind: kind, Body: body})
 	f.wait(0)
-	return r.Code == scheduler.OK && f.Task(id).State == scheduler.Succeeded
+	return r.Code == record.OK && f.Task(id).State == record.Succeeded
 }
 
 func (f *farm) remove(names ...string) {
 	for _, name := range names {
-		if f.change(name, scheduler.Drop, []byte{1}) {
+		if f.change(name, record.Drop, []byte{1}) {
 			delete(f.changers, name)
 		}
 	}

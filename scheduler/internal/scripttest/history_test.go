@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/scheduler"
+	"farm/scheduler/record"
 )
 
 var (
@@ -267,10 +267,10 @@ func (h *history) resume(c command) {
 	}
 }
 
-func (h *history) beginAnew(a *scheduler.Anew, index int) {
+func (h *history) beginAnew(a *record.Anew, index int) {
 	h.note("begin anew: %+v", *a)
 	for _, id := range a.Stop {
-		h.must(&scheduler.ChangeStep{ID: id, Change: scheduler.StopStep})
+		h.must(&record.ChangeStep{ID: id, Change: record.StopStep})
 	}
 	h.wait(2 * time.Minute) // until the messages of a killed client's step stop waiting for its other parts
 	h.remove(a.Remove...)
@@ -359,7 +359,7 @@ func (h *history) doRightWork() {
 			if h.Ledgers().RanAt(x.Group[0], c.id) == 0 {
 				h.releases[c.id]++
 			}
-			h.do(&scheduler.ChangeStep{ID: c.id, Change: scheduler.RemoveStep})
+			h.do(&record.ChangeStep{ID: c.id, Change: record.RemoveStep})
 			h.events = append(h.events, "loop removed")
 		}
 	}
@@ -434,12 +434,12 @@ func (h *history) meddle() {
 	case "restored":
 		if n := h.Namespace(name); n != nil && n.Version > 1 {
 			version := 1 + h.Uint64N(n.Version-1)
-			h.note("restore version %d of %d in %s: %t", version, n.Version, name, h.change(name, scheduler.Restore, scheduler.RestoreBody(version)))
+			h.note("restore version %d of %d in %s: %t", version, n.Version, name, h.change(name, record.Restore, record.RestoreBody(version)))
 		}
 	case "imported":
 		h.note("export, remove and import %s", name)
 		if e := h.export(name); e != nil {
-			h.change(name, scheduler.Drop, []byte{1})
+			h.change(name, record.Drop, []byte{1})
 			h.importInto(name, e)
 		}
 		h.isRightWork = wasRight && h.hasEnded
@@ -449,7 +449,7 @@ func (h *history) meddle() {
 		}
 		h.note("fork all")
 		for _, from := range s.allNamespaces() {
-			h.change("f"+from, scheduler.Fork, scheduler.ForkBody(from))
+			h.change("f"+from, record.Fork, record.ForkBody(from))
 			h.changers["f"+from] = slices.Clone(h.changers[from])
 		}
 		s.prefix = "f" + s.prefix
@@ -458,14 +458,14 @@ func (h *history) meddle() {
 }
 
 func (h *history) undo(id string) {
-	r := h.do(&scheduler.ChangeStep{ID: id, Change: scheduler.UndoStep})
+	r := h.do(&record.ChangeStep{ID: id, Change: record.UndoStep})
 	h.note("undo %s: %s", id, r.Detail)
-	if r.Code != scheduler.OK {
+	if r.Code != record.OK {
 		return
 	}
 	h.wait(0)
 	x := h.StepDetails(id, nil)
 	for _, position := range x.Changed {
-		h.change(x.Group[position], scheduler.Restore, scheduler.UndoBody(id))
+		h.change(x.Group[position], record.Restore, record.UndoBody(id))
 	}
 }

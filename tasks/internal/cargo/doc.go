@@ -5,5 +5,5 @@
 // farm lacks.
 //
 // In the farm, tasks, jobs and schedules hold their attachments while they can still run
-// (scheduler/blob_attachments.go), and a task holds its output files until it is removed (scheduler/blob_files.go).
+// (scheduler/blob.go), and a task holds its output files until it is removed (scheduler/internal/blobs/files.go).
 package cargo

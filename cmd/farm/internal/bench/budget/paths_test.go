@@ -14,6 +14,7 @@ import (
 	"farm/internal/credential"
 	"farm/replica"
 	"farm/scheduler"
+	"farm/scheduler/record"
 	"farm/tasks"
 )
 
@@ -72,23 +73,23 @@ func set(tb testing.TB, _ int) func() {
 	}
 }
 
-const need = scheduler.NeedHandler + "h"
+const need = record.NeedHandler + "h"
 
 // founding contains the commands that create a farm with one worker.
-var founding = []scheduler.Command{
-	&scheduler.FoundCluster{Cluster: "c"},
-	&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{need}},
+var founding = []record.Command{
+	&record.FoundCluster{Cluster: "c"},
+	&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{need}},
 }
 
 // taskID is as long as the IDs of real clients, and ascends like them.
 func taskID(i int) string { return fmt.Sprintf("01k9q2x7-task-%013d", i) }
 
 // lifeOf returns the commands that submit and complete task number i.
-func lifeOf(i int) []scheduler.Command {
+func lifeOf(i int) []record.Command {
 	id := taskID(i)
-	return []scheduler.Command{
-		&scheduler.Submit{ID: id, Kind: scheduler.Run, Body: make([]byte, 100), Options: &scheduler.TaskOptions{Needs: []string{need}}},
-		&scheduler.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success, Outcome: make([]byte, 50), Duration: 1e6},
+	return []record.Command{
+		&record.Submit{ID: id, Kind: record.Run, Body: make([]byte, 100), Options: &record.TaskOptions{Needs: []string{need}}},
+		&record.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, Outcome: make([]byte, 50), Duration: 1e6},
 	}
 }
 
@@ -106,7 +107,7 @@ func step(tb testing.TB, calls int) func() {
 	for _, c := range founding {
 		s.Step(c)
 	}
-	lives := make([][]scheduler.Command, calls)
+	lives := make([][]record.Command, calls)
 	for i := range lives {
 		lives[i] = lifeOf(i)
 	}

@@ -1,0 +1,175 @@
+package scheduler
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"farm/internal/chunk"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/ledger"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
+)
+
+// CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, shelves, items, chunks, files and
+// checkpoints. It returns the first problem, or the first error of stop, which it calls for each record. Like all
+// reads, it panics if it cannot decode an item.
+func (s *State) CheckRecords(stop func() error) (err error) {
+	each := func(prefix string, check func(key string, b []byte) error) {
+		if err != nil {
+			return
+		}
+		s.rec.Scan(prefix, "", func(key string, b []byte) bool {
+			if problem := check(key, b); problem != nil {
+				err = fmt.Errorf("record %q: %w", key, problem)
+			} else {
+				err = stop()
+			}
+			return err == nil
+		})
+	}
+	each("p/", checkChunkRecord)
+	each(record.ChunkFilePrefix, s.blobs.Chunks.CheckFileRecord)
+	each("i/", func(_ string, b []byte) error {
+		it, _ := namespaces.ReadItem(b)
+		return s.blobs.Chunks.CheckComplete(it.Manifest)
+	})
+	each(record.ShownPrefix, func(key string, b []byte) error {
+		return s.blobs.Chunks.CheckComplete(namespaces.ShownItem(key, b).Manifest)
+	})
+	each(loops.StagedPrefix, func(_ string, b []byte) error {
+		_, c := loops.DecodeStaged(b)
+		if r := s.blobs.Chunks.DeltaExists(&c); r.Code != record.OK {
+			return errors.New(r.Detail)
+		}
+		return nil
+	})
+	each(loops.EffectsPrefix, decodes(loops.DecodeEffects))
+	held, bodies, histories := s.liveHolds(), bodySizes{}, historyRecords{}
+	for _, t := range s.live.Where((*record.Task).HasFurtherRecords) {
+		bodies.add(t)
+		histories.add(t)
+	}
+	each("t/", func(_ string, b []byte) error {
+		t, err := record.DecodeTask(b)
+		if err != nil {
+			return err
+		}
+		held.addTask(t)
+		bodies.add(t)
+		histories.add(t)
+		return s.blobs.Chunks.CheckComplete(t.LargeResult)
+	})
+	each(record.BodyPrefix, bodies.check)
+	if err == nil && len(bodies) > 0 {
+		return fmt.Errorf("%d tasks lack the record of their body", len(bodies))
+	}
+	each(record.EarlierPrefix, histories.check)
+	each(record.CausesPrefix, histories.check)
+	if err == nil && len(histories) > 0 {
+		return fmt.Errorf("%d records of earlier attempts are missing", len(histories))
+	}
+	each(active.ReusablePrefix, active.ReusableTasks{Rec: s.rec}.Check)
+	each(blobs.CheckpointPrefix, s.checkpoints.CheckData)
+	each("h/", func(_ string, b []byte) error {
+		j, err := active.DecodeJob(b)
+		if err == nil {
+			held.addJob(j)
+		}
+		return err
+	})
+	each(loops.ClosedStepPrefix, decodes(s.steps.Decode))
+	each(loops.JournalFilesPrefix, func(_ string, b []byte) error {
+		held.add(&loops.ReadBundleRecord(b).Files)
+		return nil
+	})
+	each(record.MarksPrefix, decodes(loops.DecodeMarks))
+	each(record.SequelPrefix, decodes(record.DecodeSequel))
+	s.retention.Check(each)
+	ledger.Check(each)
+	var bytes uint64
+	each(blobs.HoldPrefix, func(key string, b []byte) error {
+		h := held[key]
+		delete(held, key)
+		if n, err := blobs.ReadNumber(b); err != nil || n != h.references || h.manifest == nil {
+			return fmt.Errorf("%d tasks, jobs and schedules hold these files, but the record has another number", h.references)
+		}
+		bytes += h.manifest.Size
+		return s.blobs.Chunks.CheckComplete(h.manifest)
+	})
+	for _, x := range s.blobs.Files.Spares {
+		each(blobs.SpareKey(x.ID), func(string, []byte) error { return s.blobs.Chunks.CheckComplete(&x.Manifest) })
+	}
+	if err == nil && (len(held) > 0 || bytes != s.blobs.Files.Bytes) {
+		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", blobs.FileBytesKey, s.blobs.Files.Bytes, bytes, len(held))
+	}
+	if err != nil {
+		return err
+	}
+	return s.blobs.Files.CheckDefaults()
+}
+
+// decodes returns the check for records that only have to be readable.
+func decodes[T any](decode func([]byte) (T, error)) func(key string, b []byte) error {
+	return func(_ string, b []byte) error {
+		_, err := decode(b)
+		return err
+	}
+}
+
+// holds has the values that tasks, jobs and schedules hold as files, by the keys of their records.
+type holds map[string]holdCount
+
+type holdCount struct {
+	manifest   *chunk.Manifest
+	references uint64
+}
+
+func (h holds) add(list ...*chunk.Manifest) {
+	for _, m := range list {
+		key := blobs.HoldKey(blobs.ValueID(m))
+		h[key] = holdCount{m, h[key].references + 1}
+	}
+}
+
+func (h holds) addTask(t *record.Task) {
+	if t.Holds() {
+		h.add(t.Options.Attached.Manifests()...)
+	}
+	if m := t.OutputFiles(); m != nil {
+		h.add(m)
+	}
+}
+
+func (h holds) addJob(j *record.Job) {
+	if !j.Released {
+		h.add(j.Attached.Manifests()...)
+	}
+}
+
+// liveHolds returns the values of lasting work and of checkpoints.
+func (s *State) liveHolds() holds {
+	h := holds{}
+	for w := range s.lasting(forHolds) {
+		h.add(w.Held.Manifests()...)
+	}
+	var saving []string
+	for task := range s.checkpoints.ByTask { // sorted below
+		saving = append(saving, task)
+	}
+	slices.Sort(saving)
+	for _, task := range saving {
+		h.add(s.FilesOfCheckpoints(task)...)
+	}
+	return h
+}
+
+func checkChunkRecord(key string, b []byte) error {
+	if len(b) == 0 || key != blobs.ChunkKey(chunk.HashOf(b[1:])) { // the first byte is the format
+		return errors.New("the chunk does not match its hash")
+	}
+	return nil
+}

@@ -1,0 +1,310 @@
+package access
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"sort"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// AdminGrant returns the settings of a token that has all rights.
+func AdminGrant(name string, key record.Fingerprint) record.Grant {
+	all := []string{"*"}
+	return record.Grant{Name: name, Key: key, Role: record.RoleAdmin, Namespaces: all, Queues: all, Handlers: all}
+}
+
+// TokenList contains the tokens. It writes each change to the record T/<id>.
+type TokenList struct {
+	rec        record.Records
+	ByID       map[string]*record.Token
+	ByKey      map[record.Fingerprint]*record.Token
+	HandOvers  handOvers
+	NextExpiry int64 // log time at which the next token expires, or 0
+
+	limited        []*record.Token // those that limit their workers, by ID; see scheduler/worker.go
+	LimitedChanged bool            // workers and tasks do not have the bars of limited yet
+	lastSet        tokenSet        // argument of the last call of bars
+	lastBars       []string        // its result
+}
+
+// index makes a token available in memory.
+func (l *TokenList) index(t *record.Token) {
+	t.Predecessors = l.HandOvers.Predecessors[t.ID]
+	l.ByID[t.ID], l.ByKey[t.Key] = t, t
+	l.findLimited(t)
+}
+
+// findLimited updates limited after a token was added or removed.
+func (l *TokenList) findLimited(changed *record.Token) {
+	if changed.LimitsWorkers() {
+		l.limited, l.LimitedChanged = l.Where(func(t *record.Token) bool { return t.LimitsWorkers() }), true
+		l.lastSet, l.lastBars = 0, nil
+	}
+}
+
+// FindNextExpiry updates nextExpiry. The leader advances the clock at that time, so that all nodes
+// see the token expire, whatever their own clocks show.
+func (l *TokenList) FindNextExpiry(now int64) {
+	l.NextExpiry = 0
+	for _, t := range l.Where(func(t *record.Token) bool { return t.Expires > now }) {
+		if l.NextExpiry == 0 || t.Expires < l.NextExpiry {
+			l.NextExpiry = t.Expires
+		}
+	}
+}
+
+// allowedVersion is the format of the record of a token with Grant.Allow.
+const allowedVersion = 2
+
+func (l *TokenList) Load(b []byte) error {
+	r := wire.NewReader(b)
+	v := r.Byte()
+	if v != record.RecordVersion && v != allowedVersion {
+		return &record.VersionError{What: "token record", Got: v, Want: allowedVersion}
+	}
+	t := &record.Token{ID: r.String(), Grant: record.ReadGrant(r), Created: r.Int(), Expires: r.Int(), By: r.String(), Generation: r.Uint(), Used: r.Bool()}
+	if v == allowedVersion {
+		t.Allow = record.ReadStrings(r)
+	}
+	l.index(t)
+	return r.Done()
+}
+
+func (l *TokenList) Put(t *record.Token) {
+	l.index(t)
+	b := t.Grant.Append(wire.AppendString([]byte{record.RecordVersion}, t.ID))
+	b = wire.AppendInt(wire.AppendInt(b, t.Created), t.Expires)
+	b = wire.AppendUint(wire.AppendString(b, t.By), t.Generation)
+	b = wire.AppendBool(b, t.Used)
+	if len(t.Allow) > 0 {
+		b = record.AppendStrings(b, t.Allow)
+		b[0] = allowedVersion
+	}
+	l.rec.Put("T/"+t.ID, b)
+}
+
+func (l *TokenList) remove(t *record.Token) {
+	delete(l.ByID, t.ID)
+	delete(l.ByKey, t.Key)
+	l.rec.Delete("T/" + t.ID)
+	l.findLimited(t)
+}
+
+// All returns the tokens, sorted by ID.
+func (l *TokenList) All() []*record.Token { return l.Where(func(*record.Token) bool { return true }) }
+
+// Where returns the tokens for which keep returns true, sorted by ID.
+func (l *TokenList) Where(keep func(*record.Token) bool) (out []*record.Token) {
+	for _, t := range l.ByID { // sorted below
+		if keep(t) {
+			out = append(out, t)
+		}
+	}
+	slices.SortFunc(out, func(a, b *record.Token) int { return strings.Compare(a.ID, b.ID) })
+	return out
+}
+
+// CreateToken creates a token, and removes the outdated ones.
+func (a *Control) CreateToken(c *record.CreateToken, outdated []*record.Token, at record.Moment) record.Result {
+	if c.Role == record.RoleWorker && at.Level < since.WorkerMachines { // older nodes do not know the role, and answer Invalid too
+		return record.Refuse(record.Invalid, "the role worker needs feature level %d, but the farm has level %d: upgrade all nodes", since.WorkerMachines, at.Level)
+	}
+	if c.Role == record.RoleCall && at.Level < since.FinalAnswers {
+		return record.Refuse(record.Invalid, "the role call needs feature level %d, but the farm has level %d: upgrade all nodes", since.FinalAnswers, at.Level)
+	}
+	if len(c.Allow) > 0 && at.Level < since.StatedKinds {
+		return record.Refuse(record.Invalid, "an allowance needs feature level %d, but the farm has level %d: upgrade all nodes", since.StatedKinds, at.Level)
+	}
+	if r := c.Check(at.Level); r.Code != record.OK {
+		return r
+	}
+	id := record.TokenID(c.Name, c.Key)
+	switch old := a.Tokens.ByKey[c.Key]; {
+	case a.Trust.Stage < record.StageTokens:
+		return refuseOpen()
+	case c.Lifetime < 0 || c.Lifetime > record.MaxTokenLifetime:
+		return record.Refuse(record.Invalid, "the lifetime of a token must be between 0 and 100 years")
+	case old != nil && old.ID == id:
+		return record.Result{Code: record.Duplicate}
+	case old != nil || a.Tokens.ByID[id] != nil || a.Tokens.OwnerOf(id) != id || a.Trust.Member(c.Key) != nil:
+		return record.Refuse(record.Conflict, "the key or the ID of token %s is in use: create the token again", id)
+	case len(a.Tokens.ByID)-len(outdated) >= record.MaxTokens:
+		return record.Refuse(record.Limit, "there are %d tokens, which is the limit", record.MaxTokens)
+	case c.LimitsWorkers() && len(a.Tokens.limited) >= MaxLimitedWorkerTokens:
+		return record.Refuse(record.Limit, "%d tokens with the role worker have patterns, which is the limit: remove one, also if it has expired", MaxLimitedWorkerTokens)
+	}
+	for _, t := range outdated {
+		a.Tokens.remove(t)
+	}
+	t := &record.Token{ID: id, Grant: c.Grant, Created: at.Now, By: a.Actor, Generation: a.Trust.Generation}
+	if c.Lifetime > 0 {
+		t.Expires = at.Now + c.Lifetime
+	}
+	a.Tokens.Put(t)
+	a.Tokens.FindNextExpiry(at.Now)
+	a.TokensChanged = true
+	a.Audit(at, AdminEvents, "token.create", id, t.Describe())
+	return record.Result{Code: record.OK}
+}
+
+func (a *Control) Token(id string) *record.Token { return a.Tokens.ByID[id] }
+
+func (a *Control) RemoveToken(c *record.RemoveToken, at record.Moment) record.Result {
+	t := a.Tokens.ByID[c.ID]
+	switch {
+	case t == nil:
+		return record.Refuse(record.NotFound, "there is no token %s", c.ID)
+	case c.ID == a.Actor:
+		return record.Refuse(record.Conflict, "token %s cannot remove itself: use another token with the role admin", c.ID)
+	}
+	a.Tokens.remove(t)
+	a.Tokens.FindNextExpiry(at.Now)
+	a.TokensChanged = true
+	a.Audit(at, AdminEvents, "token.remove", t.ID, "")
+	return record.Result{Code: record.OK}
+}
+
+func (a *Control) ValidToken(id string, now int64) (*record.Token, record.Result) {
+	t := a.Tokens.ByID[id]
+	if node, ok := strings.CutPrefix(id, record.NodePrefix); ok && a.Trust.HasNode(node) {
+		t = &record.Token{ID: id, Grant: AdminGrant(node, record.Fingerprint{})}
+	}
+	switch {
+	case t == nil:
+		return nil, record.Refuse(record.Denied, "token %s was revoked", id)
+	case t.Expired(now):
+		return nil, record.Refuse(record.Denied, "token %s has expired", id)
+	}
+	return t, record.Result{Code: record.OK}
+}
+
+// A worker machine belongs to its token, so it cannot change to a newer one without losing its attempts. A client that
+// starts workers therefore gives them a token with a short life, and renews that token for as long as it runs.
+
+// RenewToken applies a RenewToken. It accepts an expired token, because the creator's machine may have slept. Only
+// that case enters the audit log, which regular renewals would fill.
+func (a *Control) RenewToken(c *record.RenewToken, at record.Moment) record.Result {
+	t := a.Tokens.ByID[c.ID]
+	switch {
+	case at.Level < since.RenewedTokens:
+		return record.Refuse(record.Invalid, "renewing a token needs feature level %d: upgrade all nodes", since.RenewedTokens)
+	case t == nil:
+		return record.Refuse(record.NotFound, "there is no token %s", c.ID)
+	case t.By != a.Actor:
+		return record.Refuse(record.Conflict, "only the token that has created token %s can renew it", c.ID)
+	case !t.Renewable(at.Now):
+		return record.Refuse(record.Conflict, "token %s cannot be renewed: it must have the role worker, and expire within 5 minutes", c.ID)
+	}
+	if t.Expired(at.Now) {
+		a.Audit(at, AdminEvents, "token.renew", t.ID, "it had expired")
+	}
+	renewed := *t
+	renewed.Expires = at.Now + record.RenewedLifetime
+	a.Tokens.Put(&renewed)
+	a.Tokens.FindNextExpiry(at.Now)
+	a.TokensChanged = true
+	return record.Result{Code: record.OK}
+}
+
+// AuditEvent is an entry of the audit log. Its texts are part of the state.
+type AuditEvent struct {
+	Number uint64 // position in the audit log, from 1
+	Time   int64  // calendar time
+	By     string // token of the client call; empty for the farm itself and for clients without a token
+	Action string // such as "token.create"
+	Object string
+	Detail string
+}
+
+// eventClass is a part of the audit log with its own limit. Tokens with patterns or without the
+// role admin can cause only UserEvents, so they cannot push AdminEvents out of the log.
+type eventClass byte
+
+const (
+	AdminEvents eventClass = iota
+	UserEvents
+	eventClasses
+)
+
+// Limits of the audit log.
+const (
+	MaxAuditEvents = 100_000 // kept events of each class
+	maxAuditDetail = 1 << 10 // bytes
+)
+
+// auditLog keeps the newest events of each class in the records A/<class><position>. The record "A"
+// has the counters.
+type auditLog struct {
+	rec   record.Records
+	Count [eventClasses]uint64 // events so far, including the expired ones
+}
+
+const auditKey = "A"
+
+func eventKey(class eventClass, position uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte{'A', '/', byte(class)}, position))
+}
+
+func (l *auditLog) load() error {
+	b := l.rec.Get(auditKey)
+	if b == nil {
+		return nil
+	}
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return &record.VersionError{What: "audit record", Got: v, Want: record.RecordVersion}
+	}
+	l.Count[AdminEvents], l.Count[UserEvents] = r.Uint(), r.Uint()
+	return r.Done()
+}
+
+// add gives an event the next number and stores it.
+func (l *auditLog) add(class eventClass, e AuditEvent) {
+	position := l.Count[class]
+	l.Count[class]++
+	b := wire.AppendUint([]byte{record.RecordVersion}, l.Count[AdminEvents]+l.Count[UserEvents])
+	b = wire.AppendInt(b, e.Time)
+	for _, text := range []string{e.By, e.Action, e.Object, e.Detail} {
+		b = wire.AppendString(b, text)
+	}
+	l.rec.Put(eventKey(class, position), b)
+	if position >= MaxAuditEvents {
+		l.rec.Delete(eventKey(class, position-MaxAuditEvents))
+	}
+	l.rec.Put(auditKey, wire.AppendUint(wire.AppendUint([]byte{record.RecordVersion}, l.Count[AdminEvents]), l.Count[UserEvents]))
+}
+
+func (l *auditLog) event(class eventClass, position uint64) AuditEvent {
+	r := wire.NewReader(l.rec.Get(eventKey(class, position)))
+	if v := r.Byte(); v != record.RecordVersion {
+		panic(&record.VersionError{What: "audit event", Got: v, Want: record.RecordVersion})
+	}
+	return AuditEvent{r.Uint(), r.Int(), r.String(), r.String(), r.String(), r.String()}
+}
+
+// After returns up to limit events that follow the event with a number.
+func (l *auditLog) After(number uint64, limit int) (out []AuditEvent) {
+	for class := range eventClasses {
+		end := l.Count[class]
+		first := end - min(end, MaxAuditEvents)
+		from := first + uint64(sort.Search(int(end-first), func(i int) bool { return l.event(class, first+uint64(i)).Number > number }))
+		for position := from; position < min(end, from+uint64(limit)); position++ {
+			out = append(out, l.event(class, position))
+		}
+	}
+	slices.SortFunc(out, func(a, b AuditEvent) int { return cmp.Compare(a.Number, b.Number) })
+	return out[:min(len(out), limit)]
+}
+
+// Audit adds an event for the current command.
+func (a *Control) Audit(at record.Moment, class eventClass, action, object, detail string) {
+	if len(detail) > maxAuditDetail {
+		detail = detail[:maxAuditDetail] + "…"
+	}
+	a.AuditLog.add(class, AuditEvent{Time: at.Today, By: a.Actor, Action: action, Object: object, Detail: detail})
+}

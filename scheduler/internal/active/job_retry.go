@@ -1,0 +1,204 @@
+package active
+
+import (
+	"cmp"
+	"encoding/binary"
+
+	"farm/internal/base/wire"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// UnfinishedTasks has a record e/<job>/<order> for each Unfinished.
+type UnfinishedTasks struct{ Rec record.Records }
+
+func unfinishedKey(job string, order uint64) string {
+	return "e/" + job + "/" + string(binary.BigEndian.AppendUint64(nil, order))
+}
+
+// CountInputs updates a job that counts its inputs after the end of a task. It records the task
+// if a retry must handle it.
+func (l UnfinishedTasks) CountInputs(j *record.Job, t *record.Task, owed bool) {
+	if t.FoldOf == "" && t.Parent == "" { // tasks from other tasks have no inputs of the job
+		j.Done += t.InputsDone
+	}
+	if t.State != record.Succeeded || owed {
+		l.Add(j, t, owed)
+	}
+}
+
+// Add records a task for a retry of its job. The record is removed when the task is
+// replaced or the job expires.
+func (l UnfinishedTasks) Add(j *record.Job, t *record.Task, owed bool) {
+	b := wire.AppendBool([]byte{record.RecordVersion}, owed)
+	b = wire.AppendBool(b, t.State != record.Succeeded && t.InputsDone > 0)
+	l.Rec.Put(unfinishedKey(j.ID, t.Order), wire.AppendString(b, t.ID))
+}
+
+// Has reports whether a retry of the job must handle a task.
+func (l UnfinishedTasks) Has(job string, t *record.Task) bool {
+	return l.Rec.Get(unfinishedKey(job, t.Order)) != nil
+}
+
+// Get returns the record of a task. there is false if no retry of the job must handle it.
+func (l UnfinishedTasks) Get(job string, t *record.Task) (u record.Unfinished, there bool) {
+	key := unfinishedKey(job, t.Order)
+	b := l.Rec.Get(key)
+	if b == nil {
+		return u, false
+	}
+	return MustUnfinished(key, b), true
+}
+
+func (l UnfinishedTasks) Remove(job string, order uint64) { l.Rec.Delete(unfinishedKey(job, order)) }
+
+// List returns up to limit tasks of a job whose Order is at least from.
+func (l UnfinishedTasks) List(job string, from uint64, limit int) []record.Unfinished {
+	var out []record.Unfinished
+	l.Rec.Scan("e/"+job+"/", unfinishedKey(job, from), func(key string, value []byte) bool {
+		if len(out) < limit {
+			out = append(out, MustUnfinished(key, value))
+		}
+		return len(out) < limit
+	})
+	return out
+}
+
+func (l TaskTable) UnfinishedTask(u record.Unfinished) *record.Task {
+	if t := l.Find(u.Task); t != nil && t.Order == u.Order {
+		return t
+	}
+	return nil
+}
+
+func MustUnfinished(key string, value []byte) record.Unfinished {
+	r := wire.NewReader(value)
+	r.Byte()
+	u := record.Unfinished{Owed: r.Bool(), Part: r.Bool(), Task: r.String()}
+	if r.Done() != nil || len(key) < 8 {
+		panic("scheduler: a failed task of a job: " + r.Done().Error())
+	}
+	u.Order = binary.BigEndian.Uint64([]byte(key[len(key)-8:]))
+	return u
+}
+
+// RetryAloneAllowed checks whether a failed task of a job can be retried on its own. This is
+// impossible if other tasks have replaced it. It is also impossible if some of its inputs have
+// results, because the job would fold them twice.
+func (l UnfinishedTasks) RetryAloneAllowed(j *record.Job, t *record.Task) record.Result {
+	if !j.Counted() {
+		return record.Result{Code: record.OK}
+	}
+	u, there := l.Get(j.ID, t)
+	if !there {
+		return record.Refuse(record.Conflict, "other tasks replaced task %s when its job %s was retried", t.ID, j.ID)
+	}
+	if u.HasResults() {
+		return record.Refuse(record.Conflict, `task %s has results for some of its inputs: use "farm job retry %s"`, t.ID, j.ID)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// maxRemovedUnfinished is the number of unfinished tasks that one call of RemoveExpired
+// removes, to limit the work for a log entry.
+const maxRemovedUnfinished = 64
+
+// RemoveExpired removes the records of unfinished tasks of an expired job. It returns false if
+// more are left.
+func (l UnfinishedTasks) RemoveExpired(job string) bool {
+	list := l.List(job, 0, maxRemovedUnfinished)
+	for _, u := range list {
+		l.Remove(job, u.Order)
+	}
+	return len(list) < maxRemovedUnfinished
+}
+
+// RoundAllowed checks whether a retry of a job can begin or continue with task t.
+func (l *JobTable) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task, level uint64) record.Result {
+	switch {
+	case level >= since.WholeJobs && j.Cancelled && j.LacksEnd():
+		return record.Refuse(record.Conflict, "job %s is cancelled, and lacks the end of its input", j.ID)
+	case level >= since.WholeJobs && j.Cancelled && c.Round == j.Round:
+		return record.Refuse(record.Conflict, "job %s was cancelled during its retry", j.ID)
+	case j.LacksBegin():
+		return record.Refuse(record.Conflict, "the fold of job %s has not begun", j.ID)
+	case j.Stop.Reached && !j.Resuming && j.Finished == 0:
+		return StillStopping(j)
+	case c.Round == j.Round && c.Round > 0 && t.Order <= j.Mark:
+		return record.Result{Code: record.OK}
+	case c.Round != j.Round+1:
+		return record.Refuse(record.Stale, "round %d of job %s is not for task %s", c.Round, j.ID, t.ID)
+	}
+	return l.NextRoundAllowed(j)
+}
+
+// NextRoundAllowed checks whether another retry of a job can begin.
+func (l *JobTable) NextRoundAllowed(j *record.Job) record.Result {
+	switch {
+	case !j.Sealed && !j.Resuming:
+		return record.Refuse(record.Conflict, "job %s is still being submitted", j.ID)
+	case j.Cancelled && j.Finished == 0:
+		return record.Refuse(record.Conflict, "job %s is being cancelled", j.ID)
+	case j.Finished != 0 && len(l.Open) >= record.MaxJobs:
+		return record.Crowded("%d jobs are open, which is the limit", len(l.Open))
+	}
+	return record.Result{Code: record.OK}
+}
+
+// LeftToRetry reports whether the current retry of a job has not handled all tasks yet.
+func (l TaskTable) LeftToRetry(j *record.Job, level uint64) (left bool) {
+	l.Rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
+		u := MustUnfinished(key, value)
+		left = u.Order <= j.Mark && l.TaskToRetry(u, level) != nil
+		return !left && u.Order <= j.Mark
+	})
+	return left
+}
+
+func (l TaskTable) TaskToRetry(u record.Unfinished, level uint64) *record.Task {
+	t := l.UnfinishedTask(u)
+	if t == nil || l.LacksResultsToFold(t, level) {
+		return nil
+	}
+	return t
+}
+
+// CountLostResults counts a failed fold for a job that ends although some results have expired before
+// a retry could fold them.
+func (l UnfinishedTasks) CountLostResults(j *record.Job, level uint64) {
+	if level >= since.WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(l.List(j.ID, 0, 1)) > 0 {
+		j.Folds++
+		j.FoldFailed++
+	}
+}
+
+// StartInJob applies the job of a task to an attempt that has just been assigned.
+func (l *JobTable) StartInJob(t *record.Task, level uint64) {
+	if j := l.TalliedJob(t, level); j != nil {
+		t.Retries = max(t.Retries, j.LeastRetries)
+		l.openTally(j, t.Worker)
+	}
+}
+
+// The retry of a job can ask for other CPUs and memory, so that inputs which ran out of memory get more.
+
+// Resized returns the requirements of the tasks that replace t, or nil if they keep those of t. A fold
+// asks for nothing.
+func (l QueueList) Resized(c *record.Replace, t *record.Task, level uint64) (*record.Requirements, record.Result) {
+	if !c.Resizes() || len(c.Items) == 0 || t.FoldOf != "" {
+		return nil, record.Result{Code: record.OK}
+	}
+	o := record.TaskOptions{Requires: &record.Requirements{}}
+	if old := t.Requirements(); old != nil {
+		o.Requires.Amounts, o.Requires.Duration = old.Amounts, old.Duration
+	}
+	if t.Options != nil {
+		o.Key = t.Options.Key
+	}
+	o.Requires.CPUs, o.Requires.Memory = cmp.Or(c.CPUs, o.Requires.CPUs), cmp.Or(c.Memory, o.Requires.Memory)
+	return o.Requires, l.RequirementsAllowed(&o, level)
+}
+
+func readChangedLimits(r *wire.Reader) record.ChangedLimits {
+	return record.ChangedLimits{Timeout: r.Int(), CPUs: uint32(r.Uint()), Memory: r.Int()}
+}

@@ -1,0 +1,327 @@
+package active
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/scheduler/record"
+)
+
+// A task of a stage depends on positions, and not on tasks: it needs the products of its own inputs. So each job of a pipeline
+// can divide, yield and retry its batches in any way.
+//
+// The task looks at its earlier jobs when it becomes live. If it must wait, Timing.After names one thing: a live task that has
+// one of its positions, or the end of a job. After that event it looks again, until one of three things happens:
+//
+//   - It is skipped, because none of its inputs has a product, or because a whole job has not succeeded.
+//   - It reuses a result. Only now does its fingerprint cover the products, so reuse goes by their content.
+//   - It is queued. If some inputs lack a product, its worker reports these as skipped.
+
+// jobEndPrefix begins the name of the event that a job has ended, or has completed its digest. No task has a space in its ID.
+const jobEndPrefix = "job "
+
+// jobEndWaiters is the number of tasks that learn of such an event in one step. MaxDependents does not limit their number.
+const jobEndWaiters = 256
+
+// InputsAllowed checks that a client's submission to a stage has positions that the earlier jobs have too. j can be nil.
+func (p *Pipelines) InputsAllowed(j *record.Job, c *record.Submit) record.Result {
+	if j == nil || j.Stage == nil || j.Finished != 0 {
+		return record.Result{Code: record.OK}
+	}
+	span := c.MapSpan()
+	if span.Count == 0 || span.Count > maxBatch || c.Kind != record.Run || len(c.Options.After) > 0 {
+		return record.Refuse(record.Invalid, "job %s has earlier jobs, so it takes only the tasks of a map", j.ID)
+	}
+	if paired := p.pairedJob(j); paired != nil && span.End() > paired.Inputs {
+		return record.Refuse(record.Conflict, "job %s takes its inputs from job %s, which has only %d", j.ID, paired.ID, paired.Inputs)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// SealAllowed checks that a stage has all inputs of its earlier jobs.
+func (p *Pipelines) SealAllowed(j *record.Job) record.Result {
+	if paired := p.pairedJob(j); paired != nil && j.Inputs != paired.Inputs {
+		return record.Refuse(record.Conflict, "job %s has %d inputs, but it takes them from job %s, which has %d", j.ID, j.Inputs, paired.ID, paired.Inputs)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// pairedJob returns the first job of an open one's FromEach, or nil.
+func (p *Pipelines) pairedJob(j *record.Job) *record.Job {
+	for _, e := range j.EarlierJobs() {
+		if e.Use == record.FromEach {
+			return p.earlierJob(e)
+		}
+	}
+	return nil
+}
+
+// Await makes one event the only dependency of a live task that does not wait. An empty name leaves none.
+func (d *Dependencies) Await(t *record.Task, name string) {
+	d.Add(t, -1)
+	o := t.EnsureOptions()
+	o.After, o.AfterWhen, o.EndStates = nil, 0, ""
+	if name != "" {
+		o.After, o.AfterWhen, o.EndStates = []string{name}, record.AllFinished, string([]byte{record.StillLive})
+	}
+	d.Add(t, 1)
+}
+
+// AwaitedJob returns the job for which a task of a stage waits, and the task there, unless it waits for the whole job. The job
+// is its own while that computes its digest. Both are empty for other tasks.
+func (p *Pipelines) AwaitedJob(t *record.Task) (job, task string) {
+	awaited := t.Awaits()
+	if len(awaited) == 0 || p.StageOf(t) == nil {
+		return "", ""
+	}
+	if job, isWhole := strings.CutPrefix(awaited[0], jobEndPrefix); isWhole {
+		return job, ""
+	}
+	return jobOfInput(awaited[0]), awaited[0]
+}
+
+func (p *Pipelines) DescribeWait(t *record.Task) string {
+	if _, task := p.AwaitedJob(t); task != "" {
+		return p.DescribeJobWait(t) + ", where task " + task + " has not ended"
+	}
+	return p.DescribeJobWait(t)
+}
+
+// DescribeJobWait is DescribeWait without the task, so that the tasks of a stage share the text.
+func (p *Pipelines) DescribeJobWait(t *record.Task) string {
+	job, _ := p.AwaitedJob(t)
+	if job == t.Job {
+		return "a comparison of the results of its earlier jobs"
+	}
+	return "job " + job
+}
+
+// Announce tells the tasks that wait for a job that they must look again. order is that of the newest task.
+func (d *Dependencies) Announce(j *record.Job, order uint64, events *EventQueue) {
+	if name := jobEndPrefix + j.ID; len(d.Waiting[name]) > 0 {
+		events.Push(PendingEvent{Name: name, UpTo: order, State: record.HasSucceeded})
+	}
+}
+
+// takeSome is like take for the end of a job, but takes at most jobEndWaiters tasks. more reports whether that leaves some.
+func (d *Dependencies) takeSome(end PendingEvent) (some []*record.Task, more bool) {
+	list := d.Waiting[end.Name]
+	concerns := func(i int) bool { return i < len(list) && list[i].Order <= end.UpTo }
+	n := 0
+	for n < jobEndWaiters && concerns(n) {
+		n++
+	}
+	some, more = slices.Clone(list[:n]), concerns(n)
+	clear(list[:n])
+	d.Waiting[end.Name] = list[n:]
+	if n == len(list) {
+		delete(d.Waiting, end.Name)
+	}
+	return some, more
+}
+
+func (p *Pipelines) Look(j *record.Job, t *record.Task) (found record.Finding) {
+	found.Skip, found.Awaits = p.lookAtWholeJobs(j)
+	if found.Skip != "" || found.Awaits != "" {
+		return found
+	}
+	if t.Options.Fingerprint != nil {
+		if j.Stage.Digest.State == record.DigestUnwanted {
+			p.ContinueDigest(j)
+		}
+		if j.Stage.Digest.State != record.DigestComplete {
+			return record.Finding{Awaits: jobEndPrefix + j.ID}
+		}
+		found.Sum = j.Stage.Digest.Sum
+	}
+	p.lookAtPositions(j, t, &found)
+	return found
+}
+
+// lookAtWholeJobs looks at the jobs of FromAll and AfterAll.
+func (p *Pipelines) lookAtWholeJobs(j *record.Job) (skip, awaits string) {
+	for _, e := range j.Stage.Earlier {
+		if e.Use == record.FromEach {
+			continue
+		}
+		switch earlier := p.earlierJob(e); {
+		case earlier.Finished == 0:
+			awaits = cmp.Or(awaits, jobEndPrefix+e.ID)
+		case !earlier.HasSucceeded():
+			return "job " + earlier.FirstCause() + " has not succeeded", ""
+		}
+	}
+	return "", awaits
+}
+
+// lookAtPositions looks at the jobs of FromEach.
+func (p *Pipelines) lookAtPositions(j *record.Job, t *record.Task, found *record.Finding) {
+	own := t.InputSpan()
+	var skips []string // by the index of the input; nil while none is skipped
+	for i, e := range j.Stage.Earlier {
+		if e.Use != record.FromEach {
+			break // they come first
+		}
+		earlier := p.earlierJob(e)
+		found.Facts.Batches = append(found.Facts.Batches, record.Span{})
+		var last *record.Task
+		for x := range p.productsOf(earlier, own, j.Stage.LastBatch[i]) {
+			j.Stage.LastBatch[i] = x.Batch
+			if x.Task != last {
+				last = x.Task
+				found.Cost += record.TaskMemory
+			}
+			if x.Position == own.First {
+				found.Facts.Batches[i] = x.Batch
+				found.EnterWith(&x, earlier, j)
+			}
+			switch {
+			case !x.Task.State.Final():
+				found.Awaits = x.Task.ID // the last one is likely to end last, so the task seldom looks in vain
+			case x.Skip != "":
+				if skips == nil {
+					skips = make([]string, own.Count)
+				}
+				skips[x.Position-own.First] = cmp.Or(skips[x.Position-own.First], x.Skip)
+			case t.Options.Fingerprint != nil:
+				found.Sum = x.HashAfter(found.Sum)
+			}
+		}
+	}
+	hasOneReason := len(slices.Compact(skips)) == 1
+	if found.Awaits == "" && hasOneReason {
+		found.Skip = skips[0]
+	}
+}
+
+// EarlierOf returns the earlier jobs of a live task. It returns nil unless the task has inputs of a stage.
+func (p *Pipelines) EarlierOf(t *record.Task) []record.EarlierJob {
+	if j := p.StageOf(t); j != nil {
+		return j.Stage.Earlier
+	}
+	return nil
+}
+
+// StageOf returns the open job of a task that has inputs of a stage, and otherwise nil.
+func (p *Pipelines) StageOf(t *record.Task) *record.Job {
+	if !p.IsOpenStage(t.Job) || t.FoldOf != "" || t.Parent != "" {
+		return nil
+	}
+	return p.Jobs.Open[t.Job]
+}
+
+// IsOpenStage reports whether a job is open, and has earlier jobs.
+func (p *Pipelines) IsOpenStage(job string) bool {
+	if len(p.Holds) == 0 {
+		return false
+	}
+	j := p.Jobs.Open[job]
+	return j != nil && j.Stage != nil
+}
+
+// Products returns the products that a task gets from the job with an index in EarlierOf, from a position on. It ends early at
+// an input whose task the farm no longer keeps.
+func (p *Pipelines) Products(t *record.Task, index int, from uint64) iter.Seq[record.Product] {
+	e := p.EarlierOf(t)[index]
+	j := p.earlierJob(e)
+	var wanted, hint record.Span
+	switch e.Use {
+	case record.FromEach:
+		wanted, hint = t.InputSpan(), t.StageFacts().BatchIn(index)
+	case record.FromAll:
+		wanted.Count = j.Inputs
+	case record.AfterAll:
+	}
+	from = min(max(from, wanted.First), wanted.End())
+	return p.productsOf(j, record.Span{First: from, Count: wanted.End() - from}, hint)
+}
+
+// FirstProducer returns the task that has the first of the Products of a task, or nil.
+func (p *Pipelines) FirstProducer(t *record.Task, index int) *record.Task {
+	for x := range p.Products(t, index, 0) {
+		return x.Task
+	}
+	return nil
+}
+
+// productsOf returns the products at some positions of a job. hint may be the batch that has the first one.
+func (p *Pipelines) productsOf(j *record.Job, wanted, hint record.Span) iter.Seq[record.Product] {
+	return func(yield func(record.Product) bool) {
+		var batch *record.StoredOutcome
+		var has record.Span
+		for position := wanted.First; position < wanted.End(); position++ {
+			if position >= has.End() {
+				t := p.batchAt(j, position, hint)
+				if t == nil {
+					return
+				}
+				batch, has = &record.StoredOutcome{Task: t}, t.InputSpan()
+			}
+			if !yield(p.productAt(j, batch, has, position)) {
+				return
+			}
+		}
+	}
+}
+
+// productAt returns the product of an input in its batch, or after a failure that of its newest retry.
+func (p *Pipelines) productAt(j *record.Job, batch *record.StoredOutcome, has record.Span, position uint64) record.Product {
+	x := record.Product{Position: position, Task: batch.Task, Index: int(position - has.First), Batch: has, Stored: batch}
+	isLacking, reason := batch.Lack(x.Index)
+	if !isLacking {
+		return x
+	}
+	for round := j.Round; round > 0 && batch.Task.State.Final(); round-- {
+		id := fmt.Sprintf("%s/%d/r%d", batch.Task.ID, x.Index, round)
+		if has.Count == 1 {
+			id = fmt.Sprintf("%s/r%d", batch.Task.ID, round)
+		}
+		if again := p.Tasks.Find(id); again != nil && again.Replaces(batch.Task) {
+			x.Task, x.Index, x.Stored = again, 0, &record.StoredOutcome{Task: again}
+			isLacking, reason = x.Stored.Lack(0)
+			break
+		}
+	}
+	switch {
+	case !isLacking:
+	case reason != "": // it names the first cause
+		x.Skip = reason
+	case x.Task.State == record.Cancelled:
+		x.Skip = "this input was cancelled in job " + j.ID
+	default: // the leader can also meet a retry that has begun since
+		x.Skip = "this input has failed in job " + j.ID
+	}
+	return x
+}
+
+// maxBatch is the greatest number of inputs that clients put into one task.
+const maxBatch = 4096
+
+// batchAt returns the task of a map that has a position, or nil. Its ID names its first position, so the search goes backwards.
+func (p *Pipelines) batchAt(j *record.Job, position uint64, hint record.Span) *record.Task {
+	beginningAt := func(first uint64) *record.Task {
+		t := p.Tasks.Find(j.ID + "." + strconv.FormatUint(first, 10))
+		if t == nil || t.Job != j.ID || t.Submitted < j.Created { // an earlier job can have had the same ID
+			return nil
+		}
+		return t
+	}
+	if hint.First <= position && position < hint.End() {
+		if t := beginningAt(hint.First); t != nil && position < t.InputSpan().End() { // it may have been divided since
+			return t
+		}
+	}
+	for back := range min(position+1, maxBatch) {
+		if t := beginningAt(position - back); t != nil {
+			if position >= t.InputSpan().End() {
+				return nil
+			}
+			return t
+		}
+	}
+	return nil
+}

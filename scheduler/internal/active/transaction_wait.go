@@ -1,0 +1,146 @@
+package active
+
+import (
+	"cmp"
+	"slices"
+
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// MaxBlocked is the number of tasks that can wait for changes of one namespace.
+const MaxBlocked = 10_000
+
+// BlockedTasks knows which tasks wait for which namespaces.
+type BlockedTasks struct {
+	ByNamespace map[string][]*record.Task // each list by Task.Order
+	Changed     []string                  // changed namespaces whose tasks are still blocked
+	HandOvers   []HandOver                // likewise, see scheduler/transaction_wait.go
+	Longest     record.Fullest            // lengths of the lists in ByNamespace
+}
+
+func NewBlockedTasks() BlockedTasks {
+	return BlockedTasks{ByNamespace: map[string][]*record.Task{}, Longest: record.Fullest{Limit: MaxBlocked}}
+}
+
+// setList replaces the tasks that wait for a namespace.
+func (b *BlockedTasks) setList(name string, list []*record.Task) {
+	b.Longest.Move(name, uint64(len(b.ByNamespace[name])), uint64(len(list)))
+	if len(list) == 0 {
+		delete(b.ByNamespace, name)
+		return
+	}
+	b.ByNamespace[name] = list
+}
+
+// Allows checks that a task can be blocked. NewNames has the namespaces that it is about to import.
+func (b *BlockedTasks) Allows(t *record.Task, newNames ...string) record.Result {
+	names := append(t.Namespaces(), newNames...)
+	switch {
+	case len(names) == 0:
+		return record.Refuse(record.Invalid, "the task would wait forever, because it uses no namespace: run it in one, or import one")
+	case t.FoldOf != "":
+		return record.Refuse(record.Invalid, "a fold cannot wait, because later results would overtake it")
+	}
+	for _, name := range names {
+		if len(b.ByNamespace[name]) >= MaxBlocked {
+			return record.Refuse(record.Limit, "%d tasks wait for a change of namespace %s, which is the limit", MaxBlocked, name)
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+func (b *BlockedTasks) Add(t *record.Task) {
+	t.Sharing().Blocked = true
+	if !t.IsDelayed() {
+		t.Placing.CountDeferred(1)
+	}
+	for _, name := range t.Namespaces() {
+		i, _ := slices.BinarySearchFunc(b.ByNamespace[name], t, record.CompareInLine)
+		b.setList(name, slices.Insert(b.ByNamespace[name], i, t))
+	}
+}
+
+func (b *BlockedTasks) Remove(t *record.Task) {
+	t.Sharing().Blocked = false
+	if !t.IsDelayed() {
+		t.Placing.CountDeferred(-1)
+	}
+	for _, name := range t.Namespaces() {
+		list := b.ByNamespace[name]
+		if i, found := slices.BinarySearchFunc(list, t, record.CompareInLine); found {
+			b.setList(name, slices.Delete(list, i, i+1))
+		}
+	}
+}
+
+// DropWaitLimit is the opposite of limitWait, for a wait that ends before its time.
+func (d *DelayedTasks) DropWaitLimit(t *record.Task) {
+	if t.IsDelayed() {
+		d.Remove(t)
+		t.NotBefore, t.Options.At = 0, 0
+	}
+}
+
+// MarkChanged records that a namespace has changed.
+func (b *BlockedTasks) MarkChanged(name string) {
+	if len(b.ByNamespace[name]) > 0 {
+		b.Changed = append(b.Changed, name)
+	}
+}
+
+// Take removes and returns the tasks of a namespace that it selects.
+func (b *BlockedTasks) Take(name string, selects func(*record.Task) bool) (taken []*record.Task) {
+	left := slices.DeleteFunc(b.ByNamespace[name], func(t *record.Task) bool {
+		selected := selects(t)
+		if selected {
+			taken = append(taken, t)
+		}
+		return selected
+	})
+	b.setList(name, left)
+	for _, t := range taken {
+		b.Remove(t)
+	}
+	return taken
+}
+
+// SetCondition stores the condition of a task that is in no line and is about to be blocked.
+func (b *BlockedTasks) SetCondition(t *record.Task, c record.Condition, level uint64) {
+	if level < since.Conditions {
+		return
+	}
+	if i, imported := t.FindImport(c.GuardIn); imported && c.Guard != 0 {
+		t.Options.Sharing.Imports[i].Written = true
+	}
+	hasLine := t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), func(im record.Import) bool { return im.Written })
+	if !hasLine || c.Guard == 0 || c.GuardIn != "" && !t.Uses(c.GuardIn) {
+		c.Guard, c.GuardIn = 0, ""
+	}
+	if old := t.Condition(); old.Guard != c.Guard || old.GuardIn != c.GuardIn || old.Room != c.Room {
+		b.DropCondition(t)
+	}
+	t.Sharing().Condition = c
+}
+
+// HandOver names blocked tasks that may have waited only for the sake of another task.
+type HandOver struct {
+	Namespace string
+	Guard     uint64 // 0: the tasks that close a channel
+}
+
+// DropCondition forgets the condition of a task, and lets the tasks go on that have relied on it.
+func (b *BlockedTasks) DropCondition(t *record.Task) {
+	c := t.Condition()
+	if c == (record.Condition{}) {
+		return
+	}
+	if c.Guard != 0 && !t.Blocked() {
+		name := cmp.Or(c.GuardIn, t.Namespace, t.Namespaces()[0]) // one that all tasks with the guard use
+		b.HandOvers = append(b.HandOvers, HandOver{name, c.Guard})
+	}
+	if c.Room && t.IsMessage() {
+		b.HandOvers = append(b.HandOvers, HandOver{Namespace: t.Namespace})
+	}
+	t.Options.Sharing.Condition = record.Condition{}
+}

@@ -1,0 +1,288 @@
+package blobs
+
+import (
+	"slices"
+
+	"farm/internal/chunk"
+	"farm/internal/work/kinds"
+	"farm/scheduler/internal/workers"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// MaxUploadBytesWhenFull limits the unused chunks up to which a farm with full disks accepts output files.
+const MaxUploadBytesWhenFull = 64 << 20
+
+// UploadsWhenFull reports whether a farm with full disks accepts a chunk of an uploader. It accepts those of
+// running attempts, unless they may be output files that exceed the space that nodes keep for them.
+func (b *Store) UploadsWhenFull(owner string, workers *workers.List, level uint64) bool {
+	if level < since.StatedKinds {
+		return owner != ""
+	}
+	w := workers.Get(owner)
+	return w != nil && (b.Chunks.LeasedBytes < MaxUploadBytesWhenFull ||
+		!slices.ContainsFunc(w.Tasks, func(t *record.Task) bool { return t != nil && t.Options.WorkKind().Has(kinds.KeptFiles) }))
+}
+
+// Store holds all data that is too large for one record. A manifest stands for such a value, and
+// names its chunks. The store has two layers:
+//
+//   - chunks counts the references to each chunk. An upload has none, and a lease keeps it until a
+//     command refers to it. Items, undo records, waiting patches and large results pin chunks directly.
+//   - files counts the references to whole values: programs, attached files and output files. It pins
+//     the chunks of a value once, however many tasks, jobs and schedules hold that value.
+//
+// A command first checks that its values exist and fit, and adds references only after all its checks
+// have passed. A chunk that loses its last reference remains until the end of the command, which can
+// pin it again.
+type Store struct {
+	Chunks *ChunkStore
+	Files  FileStore
+}
+
+func NewBlobStore(rec record.Records) Store {
+	chunks := &ChunkStore{rec: rec, Leases: map[chunk.Hash]*Lease{}, Uploaders: map[string]uint64{}}
+	return Store{chunks, FileStore{rec: rec, chunks: chunks}}
+}
+
+// Upload stores a chunk. A worker never needs all that an uploader can have at once, so at this limit its oldest
+// chunks belong to attempts that have ended without a result, and upload drops them. A report that still
+// needs one of them gets the answer Missing.
+func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level uint64) record.Result {
+	if u.InFile() {
+		if r := b.Chunks.admitFile(u, level); r.Code != record.OK {
+			return r
+		}
+	}
+	if u.Size() == 0 && level >= since.StatedKinds {
+		return b.Chunks.renew(u.Hash, now)
+	}
+	limit := UploadLimitsAt(level)
+	if level >= since.StatedKinds && b.Chunks.Uploaders[u.Owner]+limit.chunkBytes > limit.uploaderBytes && workers.Get(u.Owner) != nil {
+		b.Chunks.endOldestLeases(u.Owner, limit.uploaderBytes)
+	}
+	return b.Chunks.upload(u, now, b.limitsFor(u.Owner, workers, level))
+}
+
+// limitsFor returns the limits up to which the farm accepts a chunk of an uploader. Many workers could fill
+// the space for unused chunks with the beginnings of their values, and then wait for each other. So the worker
+// that has sent the most can go beyond it.
+func (b *Store) limitsFor(owner string, workers *workers.List, level uint64) UploadLimits {
+	busy := func(id string) bool {
+		w := workers.Get(id)
+		return w != nil && w.Assigned() > 0 && !w.Silent()
+	}
+	limit := UploadLimitsAt(level)
+	if level < since.StatedKinds || b.Chunks.LeasedBytes+limit.chunkBytes <= limit.Bytes || !busy(owner) {
+		return limit
+	}
+	own := b.Chunks.Uploaders[owner]
+	for id, sent := range b.Chunks.Uploaders { // only maxima
+		ahead := sent > own || (sent == own && id < owner)
+		if ahead && busy(id) {
+			return limit
+		}
+	}
+	limit.Bytes += limit.uploaderBytes
+	return limit
+}
+
+// PatchAllowed checks a patch with items in chunks when it is submitted. The waiting task then
+// keeps the chunks.
+func (b *Store) PatchAllowed(c *record.Submit, level uint64) record.Result {
+	x, err := record.DecodeDelta(c.Body)
+	if err != nil {
+		return record.Refuse(record.Invalid, "the patch is malformed")
+	}
+	if r := x.Check(record.MaxImportBytes, level); r.Code != record.OK {
+		return r
+	}
+	return b.Chunks.DeltaExists(&x)
+}
+
+// AdmitAttachments checks that work of a kind can have attachments, and that the state can hold them.
+func (b *Store) AdmitAttachments(a *record.Attachments, k *kinds.Kind, added *NewFiles, level uint64) record.Result {
+	if a == nil {
+		return record.Result{Code: record.OK}
+	}
+	if a.Parts() == 0 || !(k.Has(a.Parts()) || a.AreArguments(k, level)) {
+		return record.Refuse(record.Invalid, "work of the kind %s cannot have these attachments", k.Name)
+	}
+	for i := range a.Program {
+		x := &a.Program[i]
+		if !slices.Contains(kinds.Architectures, x.Arch) || i > 0 && a.Program[i-1].Arch >= x.Arch {
+			return record.Refuse(record.Invalid, "a program cannot be for the architecture %.64q: use amd64 and arm64, sorted, each once", x.Arch)
+		}
+		if r := b.Files.Admit(&x.Content, record.MaxAttachedBytes, "the program", added); r.Code != record.OK {
+			return r
+		}
+	}
+	if r := b.Files.Admit(a.Shared, maxBundle(level), "the shared files", added); r.Code != record.OK {
+		return r
+	}
+	if r := b.Files.Admit(a.PlainShared, record.MaxAttachedBytes, "the shared files", added); r.Code != record.OK {
+		return r
+	}
+	if r := b.Files.Admit(a.PlainInput, record.MaxAttachedBytes, "the input files", added); r.Code != record.OK {
+		return r
+	}
+	return b.Files.Admit(a.Input, maxBundle(level), "the input files", added)
+}
+
+// Hold adds a reference to each value of the attachments, which can be nil.
+func (b *Store) Hold(a *record.Attachments) {
+	for _, m := range a.Manifests() {
+		b.Files.hold(m)
+	}
+}
+
+// Release removes the references of hold.
+func (b *Store) Release(a *record.Attachments, now int64) {
+	if a == nil {
+		return
+	}
+	for i := range a.Program {
+		b.Files.Release(&a.Program[i].Content, now+record.SpareTime)
+	}
+	b.Files.Release(a.Shared, now+record.SpareTime)
+	b.Files.Release(a.PlainShared, now+record.SpareTime)
+	b.Files.Release(a.Input, 0)
+	b.Files.Release(a.PlainInput, 0)
+}
+
+// ReleaseTask releases the attachments of a task, and reports whether it held any. The caller must store
+// or remove its record.
+func (b *Store) ReleaseTask(t *record.Task, now int64) bool {
+	if !t.Holds() {
+		return false
+	}
+	b.Release(t.Options.Attached, now)
+	t.Options.Released = true
+	return true
+}
+
+// ReleaseJob is ReleaseTask for a job.
+func (b *Store) ReleaseJob(j *record.Job, now int64) {
+	if j.Attached != nil && !j.Released {
+		b.Release(j.Attached, now)
+		j.Released = true
+	}
+}
+
+// DropRepeatedInput removes the uploads of a submission that repeats a task which has released its input.
+// A job that is submitted again would otherwise reach the limits of uploads.
+func (b *Store) DropRepeatedInput(t *record.Task, c *record.Submit) {
+	if a := c.Options.AttachedOrNil(); a != nil && a.Input != nil && t.LacksAttachments() && record.SameAttachments(a, t.Options.Attached) {
+		b.Chunks.endLeases(a.Input)
+	}
+}
+
+// OutputFilesAllowed checks the files in a report.
+func (b *Store) OutputFilesAllowed(t *record.Task, c *record.Complete, level uint64) record.Result {
+	if c.Files != nil && !t.Options.WorkKind().Has(kinds.KeptFiles) {
+		return record.Refuse(record.Invalid, "a task of this kind cannot have output files")
+	}
+	if c.HasDefaultFiles(level) {
+		if r := b.Files.admitDefault(c.Files, c.DefaultSpace); r.Code != record.OK {
+			return r
+		}
+	}
+	return b.Files.Admit(c.Files, maxBundle(level), "the output files", &NewFiles{})
+}
+
+// KeepOutputFiles gives a task that succeeds its files, and releases its attachments.
+func (b *Store) KeepOutputFiles(t *record.Task, m *chunk.Manifest, byDefault bool, now int64) {
+	b.HoldOutputFiles(t, m, byDefault)
+	b.ReleaseTask(t, now)
+}
+
+// HoldOutputFiles gives a task its files. m can be nil.
+func (b *Store) HoldOutputFiles(t *record.Task, m *chunk.Manifest, byDefault bool) {
+	if m != nil {
+		b.Files.HoldCreated(m, byDefault)
+		t.Options.Files = m
+	}
+}
+
+// A reference to a chunk that does not exist is a panic, which stops every node. A rule usually
+// checks its values together with the rest of its command. But it may check another copy than the
+// one that it stores. For example, a schedule brings a program for amd64 and arm64 to a namespace
+// that is deployed for amd64. Its tasks will run the deployed code, so they pass without a program,
+// yet the schedule holds its own. The column "holds" of a command's row (scheduler/rules.go) names such values,
+// and Step checks them here.
+
+// CanHold checks the programs and files that a command will hold. o can be nil.
+func (b *Store) CanHold(o *record.TaskOptions, level uint64) record.Result {
+	if o.AttachedOrNil() == nil {
+		return record.Result{Code: record.OK}
+	}
+	if level >= since.AdmittedValues {
+		return b.AdmitAttachments(o.Attached, o.WorkKind(), &NewFiles{}, level)
+	}
+	// Earlier releases accept any value whose chunks exist. A missing chunk needs no level, because
+	// they panic there, and so no node has applied that entry in another way.
+	for _, m := range o.Attached.Manifests() {
+		if r := b.Chunks.manifestExists(m, "the program or the files"); r.Code == record.Missing {
+			return r
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+// LargeResultAllowed checks the large result of a report.
+func (b *Store) LargeResultAllowed(m *chunk.Manifest, level uint64) record.Result {
+	switch {
+	case m == nil:
+		return record.Result{Code: record.OK}
+	case level < since.LargeResults:
+		return record.Refuse(record.Invalid, "the worker reported a large result, which this farm cannot store yet")
+	case m.Size > record.MaxResultBytes:
+		return record.Refuse(record.Limit, "the result has %d bytes, the limit is %d", m.Size, record.MaxResultBytes)
+	case len(m.Chunks) == 0:
+		return record.Refuse(record.Invalid, "the large result has no chunks")
+	}
+	return b.Chunks.manifestExists(m, "the result")
+}
+
+// HandOver moves the checkpoint of an input, if it has one, to a new task that has only this input.
+func (l *CheckpointList) HandOver(from string, input uint32, to string) {
+	i, found := l.find(from, input)
+	if !found {
+		return
+	}
+	old := l.ByTask[from][i]
+	data := slices.Clone(l.Rec.Get(old.Key(CheckpointDataPrefix))[1:])
+	// It belongs to no attempt of the new task, whose numbers begin again.
+	l.Put(&Checkpoint{Task: to, Saved: old.Saved, Size: old.Size, Basis: old.Basis, Files: old.Files}, data)
+	l.delete(old)
+	l.ByTask[from] = slices.Delete(l.ByTask[from], i, i+1)
+	if len(l.ByTask[from]) == 0 {
+		delete(l.ByTask, from)
+	}
+}
+
+// NewBytes returns the size of a delta without the chunks that some value has already.
+func (c *ChunkStore) NewBytes(d *record.Delta) uint64 {
+	bytes := uint64(d.Size())
+	for i := range d.Put {
+		if m := d.Put[i].Manifest; m != nil {
+			for _, h := range m.Chunks {
+				if n, _ := c.Count(h); n.Refs == 0 {
+					bytes += n.Size
+				}
+			}
+		}
+	}
+	return bytes
+}
+
+// CountCutShort counts the current attempt of a task as one that its worker has cut short.
+func (l *CheckpointList) CountCutShort(t *record.Task) {
+	c := &t.EnsureOptions().CutShort
+	c.All, c.InVain = min(c.All+1, record.CirclingAtAll), min(c.InVain+1, record.CirclingAtAll)
+	for _, x := range l.ByTask[t.ID] {
+		if x.Attempt == t.Attempt {
+			c.InVain = 0
+		}
+	}
+}

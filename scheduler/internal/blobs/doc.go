@@ -1,0 +1,2 @@
+// Package blobs keeps chunks, files and checkpoints.
+package blobs

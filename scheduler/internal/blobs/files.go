@@ -1,0 +1,320 @@
+package blobs
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"farm/internal/base/wire"
+	"farm/internal/chunk"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// maxBundle returns the greatest size of shared, input or output files.
+func maxBundle(level uint64) uint64 {
+	if level >= since.LargeFiles {
+		return record.MaxLargeBundle
+	}
+	return record.MaxAttachedBytes
+}
+
+// FileStore counts the references to the values that tasks, jobs and schedules hold as files. The hash
+// of its manifest identifies a value. A value refers to its chunks only once, so a further task with a
+// large program costs one record:
+//
+//	a          the bytes of all values with references
+//	a/<hash>   the number of references to a value
+//	b/<hash>   a spare: its end and its manifest
+type FileStore struct {
+	rec    record.Records
+	chunks *ChunkStore
+	Bytes  uint64
+	// DefaultBytes is the part of bytes that is kept only by default. See files.go.
+	DefaultBytes uint64
+	Spares       []*spare // in the order of compareSpares
+	SpareBytes   uint64
+}
+
+// spare is a value without references whose chunks remain for a while.
+type spare struct {
+	ID       chunk.Hash
+	Until    int64 // log time
+	Manifest chunk.Manifest
+}
+
+func compareSpares(a, b *spare) int {
+	return cmp.Or(cmp.Compare(a.Until, b.Until), bytes.Compare(a.ID[:], b.ID[:]))
+}
+
+const (
+	FileBytesKey = "a"
+	HoldPrefix   = "a/"
+	SparePrefix  = "b/"
+)
+
+func ValueID(m *chunk.Manifest) chunk.Hash { return chunk.HashOf(m.AppendTo(nil)) }
+func HoldKey(id chunk.Hash) string         { return HoldPrefix + string(id[:]) }
+func SpareKey(id chunk.Hash) string        { return SparePrefix + string(id[:]) }
+
+// ReadNumber decodes a record that has one number. A missing record means 0.
+func ReadNumber(b []byte) (uint64, error) {
+	if b == nil {
+		return 0, nil
+	}
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return 0, &record.VersionError{What: "record of files", Got: v, Want: record.RecordVersion}
+	}
+	n := r.Uint()
+	return n, r.Done()
+}
+
+func (f *FileStore) putNumber(key string, n uint64) {
+	if n == 0 {
+		f.rec.Delete(key)
+		return
+	}
+	f.rec.Put(key, wire.AppendUint([]byte{record.RecordVersion}, n))
+}
+
+func (f *FileStore) LoadSpare(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return &record.VersionError{What: "record of a spare", Got: v, Want: record.RecordVersion}
+	}
+	x := &spare{Until: r.Int(), Manifest: chunk.ReadManifest(r)}
+	x.ID = ValueID(&x.Manifest)
+	f.insertSpare(x)
+	return r.Done()
+}
+
+// References returns the number of references to a value. It panics if the record is damaged.
+func (f *FileStore) References(id chunk.Hash) uint64 {
+	n, err := ReadNumber(f.rec.Get(HoldKey(id)))
+	if err != nil {
+		panic("scheduler: references to files: " + err.Error())
+	}
+	return n
+}
+
+// hold adds a reference to a value, whose chunks must exist. m can be nil.
+func (f *FileStore) hold(m *chunk.Manifest) {
+	if m == nil {
+		return
+	}
+	id := ValueID(m)
+	f.unmarkDefault(id, m.Size)
+	f.addReference(id, m)
+}
+
+// addReference adds a reference to a value, and reports whether it is the first.
+func (f *FileStore) addReference(id chunk.Hash, m *chunk.Manifest) bool {
+	n := f.References(id)
+	f.putNumber(HoldKey(id), n+1)
+	if n > 0 {
+		return false
+	}
+	f.Bytes += m.Size
+	f.putNumber(FileBytesKey, f.Bytes)
+	if i := slices.IndexFunc(f.Spares, func(x *spare) bool { return x.ID == id }); i >= 0 {
+		f.removeSpare(i)
+	} else {
+		f.chunks.Pin(m)
+	}
+	return true
+}
+
+// Release removes a reference to a value. After the last one, the value is a spare until the given time.
+// If that is 0, or if the value is too large for a spare, its chunks are released at once. m can be nil.
+func (f *FileStore) Release(m *chunk.Manifest, until int64) {
+	if m == nil {
+		return
+	}
+	id := ValueID(m)
+	n := f.References(id)
+	if n == 0 {
+		panic("scheduler: files have no reference to remove")
+	}
+	f.putNumber(HoldKey(id), n-1)
+	if n > 1 {
+		return
+	}
+	f.unmarkDefault(id, m.Size)
+	f.Bytes -= m.Size
+	f.putNumber(FileBytesKey, f.Bytes)
+	if until == 0 || m.Size > record.MaxSpareBytes {
+		f.chunks.Unpin(m)
+		return
+	}
+	f.insertSpare(&spare{id, until, *m})
+	f.rec.Put(SpareKey(id), m.AppendTo(wire.AppendInt([]byte{record.RecordVersion}, until)))
+	for len(f.Spares) > record.MaxSpares || f.SpareBytes > record.MaxSpareBytes {
+		f.expireSpare()
+	}
+}
+
+func (f *FileStore) insertSpare(x *spare) {
+	i, _ := slices.BinarySearchFunc(f.Spares, x, compareSpares)
+	f.Spares = slices.Insert(f.Spares, i, x)
+	f.SpareBytes += x.Manifest.Size
+}
+
+// removeSpare removes a spare, but not its references to chunks.
+func (f *FileStore) removeSpare(i int) {
+	f.rec.Delete(SpareKey(f.Spares[i].ID))
+	f.SpareBytes -= f.Spares[i].Manifest.Size
+	f.Spares = slices.Delete(f.Spares, i, i+1)
+}
+
+// expireSpare releases the chunks of the oldest spare.
+func (f *FileStore) expireSpare() {
+	f.chunks.Unpin(&f.Spares[0].Manifest)
+	f.removeSpare(0)
+}
+
+// ExpireSpares removes the spares whose time is over, or all of them.
+func (f *FileStore) ExpireSpares(now int64, all bool) {
+	for len(f.Spares) > 0 && (f.Spares[0].Until <= now || all) {
+		f.expireSpare()
+	}
+}
+
+// DropSpares releases the chunks of those attachments that are spares. a can be nil.
+func (f *FileStore) DropSpares(a *record.Attachments) {
+	for _, m := range a.Manifests() {
+		id := ValueID(m)
+		if i := slices.IndexFunc(f.Spares, func(x *spare) bool { return x.ID == id }); i >= 0 {
+			f.chunks.Unpin(m)
+			f.removeSpare(i)
+		}
+	}
+}
+
+// NewFiles contains the values to which a command gives their first reference.
+type NewFiles struct {
+	ids   []chunk.Hash
+	bytes uint64
+}
+
+// Admit checks that the state can hold a value of at most limit bytes, and adds it to those of the command. of names
+// the value in messages.
+func (f *FileStore) Admit(m *chunk.Manifest, limit uint64, of string, added *NewFiles) record.Result {
+	switch {
+	case m == nil:
+		return record.Result{Code: record.OK}
+	case m.Size > limit:
+		return record.Refuse(record.Limit, "%s: %d bytes are over the limit of %d", of, m.Size, limit)
+	case len(m.Chunks) == 0 || uint64(len(m.Chunks)) > chunk.MostChunks(m.Size):
+		return record.Refuse(record.Invalid, "%s: %d bytes cannot have %d chunks", of, m.Size, len(m.Chunks))
+	}
+	id := ValueID(m)
+	if f.References(id) > 0 || slices.Contains(added.ids, id) {
+		return record.Result{Code: record.OK}
+	}
+	if stored := f.WantedBytes() + added.bytes; stored+m.Size > record.MaxFileBytes {
+		return record.Refuse(record.Limit, `no room for %s: the farm stores %d MiB of files, and the limit is %d MiB; `+
+			`remove the tasks of finished jobs with "farm task remove", or use a granted folder`, of, stored>>20, record.MaxFileBytes>>20)
+	}
+	added.ids, added.bytes = append(added.ids, id), added.bytes+m.Size
+	return f.chunks.manifestExists(m, of)
+}
+
+// From the level DefaultFiles on, the farm keeps the created files of a program or command although nobody has asked
+// for them. Such default files must not harm other work, so they have an account of their own:
+//
+//   - They fit only while they stay within half of the space for files. The state does not know the disks, so the
+//     leader states that half in Complete.DefaultSpace.
+//   - They do not count when other work asks for room, nor when a loop decides whether to drop its old files.
+//
+// A value leaves the account for good as soon as other work holds it too, for example a job with --out-dir that
+// reuses the result.
+//
+//	ad          the bytes of all default files
+//	ad/<hash>   marks a value as default files: its size
+const (
+	DefaultBytesKey = "ad"
+	defaultPrefix   = "ad/"
+)
+
+func defaultKey(id chunk.Hash) string { return defaultPrefix + string(id[:]) }
+
+// WantedBytes returns the size of all values except default files.
+func (f *FileStore) WantedBytes() uint64 { return f.Bytes - f.DefaultBytes }
+
+// defaultRoom returns the bytes of further default files that fit into a space for all of them.
+func (f *FileStore) defaultRoom(space uint64) uint64 {
+	space = min(space, record.MaxDefaultFileBytes)
+	return min(space-min(f.DefaultBytes, space), record.MaxFileBytes-min(f.Bytes, record.MaxFileBytes))
+}
+
+// admitDefault checks that default files fit. m can be nil.
+func (f *FileStore) admitDefault(m *chunk.Manifest, space uint64) record.Result {
+	room := f.defaultRoom(space)
+	if m == nil || m.Size <= room || f.References(ValueID(m)) > 0 {
+		return record.Result{Code: record.OK}
+	}
+	return record.Refuse(record.Limit, `the created files have %d bytes, but only %d are left for files that farm keeps by default: `+
+		`free space with "farm job remove", or discard the files with --keep-files=false (DiscardFiles)`, m.Size, room)
+}
+
+// HoldCreated is hold for the files that a task has created. m can be nil.
+func (f *FileStore) HoldCreated(m *chunk.Manifest, byDefault bool) {
+	if m == nil || !byDefault {
+		f.hold(m)
+		return
+	}
+	id := ValueID(m)
+	if f.addReference(id, m) {
+		f.putNumber(defaultKey(id), m.Size)
+		f.DefaultBytes += m.Size
+		f.putNumber(DefaultBytesKey, f.DefaultBytes)
+	}
+}
+
+// unmarkDefault takes a value out of the account of default files, if it is there.
+func (f *FileStore) unmarkDefault(id chunk.Hash, size uint64) {
+	if f.DefaultBytes == 0 || f.rec.Get(defaultKey(id)) == nil {
+		return
+	}
+	f.rec.Delete(defaultKey(id))
+	f.DefaultBytes -= size
+	f.putNumber(DefaultBytesKey, f.DefaultBytes)
+}
+
+// CheckDefaults returns an error unless the account of default files agrees with their marks.
+func (f *FileStore) CheckDefaults() (err error) {
+	var bytes uint64
+	f.rec.Scan(defaultPrefix, defaultPrefix, func(key string, b []byte) bool {
+		var size uint64
+		size, err = ReadNumber(b)
+		if err == nil && f.rec.Get(HoldPrefix+key[len(defaultPrefix):]) == nil {
+			err = fmt.Errorf("record %q: nothing holds these files", key)
+		}
+		bytes += size
+		return err == nil
+	})
+	if err == nil && bytes != f.DefaultBytes {
+		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d", DefaultBytesKey, f.DefaultBytes, bytes)
+	}
+	return err
+}
+
+// FileSpace describes the space for files. It is valid as long as its state does not change.
+type FileSpace struct{ Files *FileStore }
+
+// Room returns the bytes of further programs and files that MaxFileBytes permits.
+func (x FileSpace) Room() uint64 {
+	return record.MaxFileBytes - min(x.Files.WantedBytes(), record.MaxFileBytes)
+}
+
+// ForDefault returns Complete.DefaultSpace for disks with some usable bytes. It is never 0. Uploads count as free
+// space, because they can be the very files that ask for room.
+func (x FileSpace) ForDefault(usable uint64) uint64 {
+	space := x.Files.DefaultBytes + x.Files.chunks.LeasedBytes + min(usable, record.MaxFileBytes)
+	return max(min(space/2, record.MaxDefaultFileBytes), 1)
+}
+
+// DefaultRoom returns the bytes of further default files that fit into a result of ForDefault.
+func (x FileSpace) DefaultRoom(space uint64) uint64 { return x.Files.defaultRoom(space) }

@@ -1,0 +1,2 @@
+// Package loops keeps steps and loops.
+package loops

@@ -1,0 +1,446 @@
+package loops
+
+import (
+	"slices"
+
+	"farm/internal/base/wire"
+	"farm/internal/chunk"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
+)
+
+func readJournalEntry(r *wire.Reader) record.JournalEntry {
+	return record.JournalEntry{Round: r.Uint(), Kind: r.String(), Text: r.String(), Scope: readScopeKey(r)}
+}
+
+// readScopeKey is the opposite of Scope.AppendKey.
+func readScopeKey(r *wire.Reader) record.Scope {
+	return record.Scope{By: r.String(), Namespace: r.String(), Queue: r.String(), Needs: record.ReadStrings(r), Imports: record.ReadStrings(r)}
+}
+
+// addOutput adds the output of a task, as copies of an entry that names the task.
+func (j *Journal) addOutput(from record.JournalEntry, o *record.OutcomeParts) {
+	add := func(kind string, text []byte) {
+		from.Kind, from.Text = kind, string(text)
+		j.addEntry(from)
+	}
+	if len(o.Stdout) > 0 {
+		add(record.EntryStdout, o.Stdout)
+	}
+	if len(o.Stderr) > 0 {
+		add(record.EntryStderr, o.Stderr)
+	}
+	if o.StdoutCut || o.StderrCut {
+		add(record.EntryCut, nil)
+	}
+}
+
+func (j *Journal) addEntry(e record.JournalEntry) {
+	b := e.Append([]byte{record.RecordVersion})
+	j.rec.Put(j.numberedKey(journalOutputPrefix, j.nextEntry), b)
+	j.nextEntry++
+	j.OutputBytes += uint64(len(b)) + record.EntryOverhead
+	for j.OutputBytes > record.MaxJournalOutput {
+		oldest := j.numberedKey(journalOutputPrefix, j.firstEntry)
+		j.OutputBytes -= uint64(len(j.rec.Get(oldest))) + record.EntryOverhead
+		j.rec.Delete(oldest)
+		j.firstEntry++
+	}
+}
+
+// Warnings returns the warnings in the order of their arrival.
+func (j *Journal) Warnings() (list []record.JournalEntry) {
+	b := j.rec.Get(j.key(journalWarningPrefix))
+	if b == nil {
+		return nil
+	}
+	readJournalRecord(b, func(r *wire.Reader) {
+		for range r.Count() {
+			list = append(list, readJournalEntry(r))
+		}
+	})
+	return list
+}
+
+func (j *Journal) setWarnings(list []record.JournalEntry) {
+	if len(list) == 0 {
+		j.rec.Delete(j.key(journalWarningPrefix))
+		return
+	}
+	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(list)))
+	for i := range list {
+		b = list[i].Append(b)
+	}
+	j.rec.Put(j.key(journalWarningPrefix), b)
+}
+
+// addWarnings keeps the first occurrence of each warning, because most of them repeat in every
+// round. Each kind has its own limit, so the warnings that the code prints displace none of farm's.
+func (j *Journal) addWarnings(added []record.JournalEntry) {
+	if len(added) == 0 {
+		return
+	}
+	list := j.Warnings()
+	before := len(list)
+	for _, w := range added {
+		if !slices.ContainsFunc(list, w.Repeats) && CountKind(list, w.Kind) == record.MaxWarningsOfKind {
+			w = record.JournalEntry{Round: w.Round, Kind: record.EntryMoreWarnings}
+		}
+		if !slices.ContainsFunc(list, w.Repeats) {
+			list = append(list, w)
+		}
+	}
+	if len(list) > before {
+		j.setWarnings(list)
+	}
+}
+
+func CountKind(list []record.JournalEntry, kind string) (n int) {
+	for i := range list {
+		if list[i].Kind == kind {
+			n++
+		}
+	}
+	return n
+}
+
+func (j *Journal) dropWarnings(stored uint64) {
+	j.setWarnings(slices.DeleteFunc(j.Warnings(), func(w record.JournalEntry) bool { return w.Round > stored }))
+}
+
+// A journal keeps the newest value of the first namespace's part, and a series of earlier values
+// that are numbers. The series has the rounds 1, 1+stride, 1+2*stride and so on. When it would
+// exceed MaxPoints, the stride doubles, and every second point goes. So after 1,000 rounds it has
+// all rounds, and after a million every 1,024th.
+
+const (
+	MaxPoints      = 1000
+	maxValueBytes  = 100 // of the newest value; a longer one is cut
+	maxNumberBytes = 32
+)
+
+// roundValue is the value of a part. The round is 0 if there is none.
+type roundValue struct {
+	round uint64
+	text  string
+	Scope string // of the part, from Scope.AppendKey; empty below the level ScopedValues
+}
+
+// scopedPointVersion is the format of a point with a scope.
+const scopedPointVersion = 2
+
+func (v roundValue) pointRecord() []byte {
+	if v.Scope == "" {
+		return append([]byte{record.RecordVersion}, v.text...)
+	}
+	return append(wire.AppendString([]byte{scopedPointVersion}, v.Scope), v.text...)
+}
+
+func readPoint(key string, record []byte) roundValue {
+	v, r := roundValue{round: numberInKey(key)}, wire.NewReader(record)
+	if r.Byte() == scopedPointVersion {
+		v.Scope = r.String()
+	}
+	v.text = string(r.Rest())
+	return v
+}
+
+// series returns the points, and then the newest value if that is a further number.
+func (j *Journal) series() (list []roundValue) {
+	j.rec.Scan(j.key(journalValuePrefix), "", func(key string, record []byte) bool {
+		list = append(list, readPoint(key, record))
+		return true
+	})
+	if newest := j.Value; newest.round > 0 && !j.hasPointFor(newest.round) && isNumber([]byte(newest.text)) {
+		list = append(list, newest)
+	}
+	return list
+}
+
+// strideFor returns the smallest stride whose series reaches a round.
+func strideFor(round uint64) uint64 {
+	stride := uint64(1)
+	for round > MaxPoints*stride {
+		stride *= 2
+	}
+	return stride
+}
+
+// isNumber reports whether a value in JSON is a short number. The text "-Inf" is none.
+func isNumber(value []byte) bool {
+	isDigit := func(c byte) bool { return '0' <= c && c <= '9' }
+	hasStart := value[0] == '-' || isDigit(value[0])
+	return hasStart && isDigit(value[len(value)-1]) && len(value) <= maxNumberBytes
+}
+
+func (j *Journal) hasPointFor(round uint64) bool { return (round-1)%j.stride == 0 }
+
+// AddValue records a value, which is not empty.
+func (j *Journal) AddValue(round uint64, value []byte, scope string) {
+	for ; j.stride < strideFor(round); j.stride *= 2 {
+		for i := uint64(1); i < MaxPoints; i += 2 {
+			j.rec.Delete(j.numberedKey(journalValuePrefix, 1+i*j.stride))
+		}
+	}
+	j.Value = roundValue{round: round, text: record.ClipText(value, maxValueBytes), Scope: scope}
+	if j.hasPointFor(round) && isNumber(value) {
+		j.rec.Put(j.numberedKey(journalValuePrefix, round), j.Value.pointRecord())
+	}
+}
+
+// dropValues forgets the values after the stored round.
+func (j *Journal) dropValues(stored uint64) {
+	pointsKept := (stored + j.stride - 1) / j.stride
+	for round := 1 + pointsKept*j.stride; round <= j.Value.round; round += j.stride {
+		j.rec.Delete(j.numberedKey(journalValuePrefix, round))
+	}
+	j.Value = j.storedValue
+}
+
+// A journal holds the bundle of each part or message that has created files. A client writes the bundles in
+// their order, and so gets the newest file of each name. The scheduler cannot look into a bundle, but
+// the worker reports a hash of its names. A bundle replaces the earlier one of its namespace with
+// the same names, so a checkpoint that each round writes again needs its space only once.
+//
+// Beyond the limits, the oldest bundles go. A file is therefore the newest of its name or missing,
+// but never outdated.
+
+// Limits of the files of one loop. The files of its newest stored round stay in any case.
+const (
+	maxJournalFileBytes = 4 << 30
+	maxJournalBundles   = 100_000
+	// fileReserve is the part of MaxFileBytes that earlier rounds leave to the files of other work.
+	fileReserve = record.MaxFileBytes / 4
+	// extraRemovals is the number of old bundles that a store can remove, besides one for each new bundle.
+	extraRemovals = 1024
+)
+
+func ReadBundleRecord(entry []byte) *record.JournalBundle {
+	b := &record.JournalBundle{}
+	readJournalRecord(entry, func(r *wire.Reader) {
+		b.Round, b.Namespace, b.Loop, b.Names = r.Uint(), r.String(), r.String(), r.String()
+		b.Files = chunk.ReadManifest(r)
+		if len(r.Rest()) > 0 {
+			b.Created = r.Int()
+		}
+	})
+	return b
+}
+
+func (j *Journal) Bundle(n uint64) *record.JournalBundle {
+	return ReadBundleRecord(j.rec.Get(j.numberedKey(JournalFilesPrefix, n)))
+}
+
+func (j *Journal) namesKey(b *record.JournalBundle) string {
+	return string(wire.AppendString([]byte(j.key(journalNamesPrefix)), b.Names)) + b.Namespace
+}
+
+// AddBundle holds the files of a round that is not stored yet.
+func (j *Journal) AddBundle(b *record.JournalBundle, byDefault bool) {
+	record := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, b.Round), b.Namespace)
+	record = wire.AppendString(wire.AppendString(record, b.Loop), b.Names)
+	record = b.Files.AppendTo(record)
+	if b.Created != 0 {
+		record = wire.AppendInt(record, b.Created)
+	}
+	j.rec.Put(j.numberedKey(JournalFilesPrefix, j.nextBundle), record)
+	j.Files.HoldCreated(&b.Files, byDefault)
+	j.nextBundle++
+}
+
+// StoreBundles lets the pending bundles up to a round count, and then applies the limits.
+func (j *Journal) StoreBundles(round uint64) {
+	removals := extraRemovals
+	for ; j.firstPending < j.nextBundle; j.firstPending++ {
+		b := j.Bundle(j.firstPending)
+		if b.Round > round {
+			break
+		}
+		j.replaceNamesake(b, j.firstPending)
+		j.Bundles++
+		j.FileBytes += b.Files.Size
+		removals++
+	}
+	hasAdded := removals > extraRemovals
+	for ; hasAdded && removals > 0 && j.hasTooManyFiles(); removals-- {
+		n := j.OldestBundle()
+		b := j.Bundle(n)
+		if b.Round >= round {
+			return
+		}
+		j.RemoveStored(b, n)
+		j.lostBundles, j.LostRound = n+1, b.Round
+	}
+}
+
+// replaceNamesake removes the bundle whose files all have a newer version in the bundle with number n.
+func (j *Journal) replaceNamesake(b *record.JournalBundle, n uint64) {
+	if b.Names == "" {
+		return
+	}
+	if record := j.rec.Get(j.namesKey(b)); record != nil {
+		var earlier uint64
+		readJournalRecord(record, func(r *wire.Reader) { earlier = r.Uint() })
+		j.RemoveStored(j.Bundle(earlier), earlier)
+	}
+	j.rec.Put(j.namesKey(b), wire.AppendUint([]byte{record.RecordVersion}, n))
+}
+
+func (j *Journal) hasTooManyFiles() bool {
+	isFarmCrowded := j.Files.WantedBytes() > record.MaxFileBytes-fileReserve
+	exceedsOwnLimit := j.FileBytes > maxJournalFileBytes || j.Bundles > maxJournalBundles
+	return j.Bundles > 0 && (exceedsOwnLimit || isFarmCrowded)
+}
+
+// OldestBundle returns the number of the oldest bundle. The journal must have one.
+func (j *Journal) OldestBundle() (n uint64) {
+	j.rec.Scan(j.key(JournalFilesPrefix), j.numberedKey(JournalFilesPrefix, max(j.lostBundles, j.GaveWay)), func(key string, _ []byte) bool {
+		n = numberInKey(key)
+		return false
+	})
+	return n
+}
+
+func (j *Journal) RemoveStored(b *record.JournalBundle, n uint64) {
+	j.rec.Delete(j.numberedKey(JournalFilesPrefix, n))
+	j.rec.Delete(j.namesKey(b))
+	j.Files.Release(&b.Files, 0)
+	j.Bundles--
+	j.FileBytes -= b.Files.Size
+}
+
+func (j *Journal) dropPendingBundles() {
+	for ; j.firstPending < j.nextBundle; j.firstPending++ {
+		j.Files.Release(&j.Bundle(j.firstPending).Files, 0)
+		j.rec.Delete(j.numberedKey(JournalFilesPrefix, j.firstPending))
+	}
+}
+
+// maxJournalPage is the size in bytes at which a list of a Journal is cut off.
+const maxJournalPage = 512 << 10
+
+func (j *Journal) ReadOutput(v *record.Journal, q record.JournalQuery) {
+	v.FirstEntry = min(max(q.FromEntry, j.firstEntry), j.nextEntry)
+	if q.LastEntries > 0 && j.nextEntry-v.FirstEntry > q.LastEntries {
+		v.FirstEntry = j.nextEntry - q.LastEntries
+	}
+	size := 0
+	for v.NextEntry = v.FirstEntry; v.NextEntry < j.nextEntry && size < maxJournalPage; v.NextEntry++ {
+		entry := j.rec.Get(j.numberedKey(journalOutputPrefix, v.NextEntry))
+		readJournalRecord(entry, func(r *wire.Reader) { v.Output = append(v.Output, readJournalEntry(r)) })
+		size += len(entry) + record.EntryOverhead
+	}
+	v.MoreOutput = v.NextEntry < j.nextEntry
+}
+
+// ReadValues fills in the newest value that a filter passes, and if asked, the series.
+func (j *Journal) ReadValues(v *record.Journal, filter *ValueFilter, withSeries bool) {
+	newest := j.Value
+	hidesNewest := newest.round > 0 && filter.hides(newest)
+	var series []roundValue
+	if withSeries || hidesNewest {
+		series = slices.DeleteFunc(j.series(), filter.hides)
+	}
+	switch {
+	case hidesNewest && len(series) > 0:
+		newest = series[len(series)-1]
+	case hidesNewest:
+		newest = roundValue{}
+	}
+	v.Value, v.ValueRound = newest.text, newest.round
+	if !withSeries {
+		return
+	}
+	for _, point := range series {
+		v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, point.round), append(v.SeriesValues, point.text)
+	}
+}
+
+func (j *Journal) ReadBundles(v *record.Journal, from uint64) {
+	v.LacksFiles = from < j.lostBundles || (from == 0 && j.LostRound > 0)
+	v.NextBundle = j.firstPending
+	size := 0
+	j.rec.Scan(j.key(JournalFilesPrefix), j.numberedKey(JournalFilesPrefix, from), func(key string, entry []byte) bool {
+		n := numberInKey(key)
+		switch {
+		case n >= j.firstPending:
+			return false
+		case size >= maxJournalPage:
+			v.NextBundle, v.MoreBundles = n, true
+			return false
+		}
+		b := ReadBundleRecord(entry)
+		b.Number = n
+		v.Bundles = append(v.Bundles, b)
+		size += len(entry) + record.EntryOverhead
+		return true
+	})
+}
+
+// A token that applies to the group of a loop need not apply to all its tasks. A message can leave the
+// group, and a stored function can import another namespace, whose data it may then print or return.
+// So each entry and each value has the scope of its task, and a token sees it only if it would see that task.
+//
+// A value from below the level ScopedValues has no scope. But a part can use only the imports of its
+// namespace, and these stay there as items. So a token sees such a value if it applies to all of them.
+// If items were removed since the loop began, nobody knows the earlier imports. The token then sees only
+// the newest value, and only while the farm has its part.
+
+// ValueFilter decides which values of one loop a token sees.
+type ValueFilter struct {
+	token        *record.Token // can be nil
+	newestRound  uint64
+	seesNewest   bool // the value of that round, if it has no scope
+	seesUnscoped bool // all other values without a scope
+}
+
+func NewValueFilter(token *record.Token, x *Step, j *Journal, namespaces *namespaces.Store, tasks active.TaskTable) *ValueFilter {
+	f := &ValueFilter{token: token, newestRound: j.Value.round}
+	if !token.HasPatterns() {
+		return f
+	}
+	widest := record.ScopeOf(x.By, record.Run, x.Group[0], x.Task.Options)
+	if x.Shared {
+		widest.By = ""
+	}
+	widest.Imports = append(widest.Imports, namespaces.ImportsOf(x.Group[0])...)
+	seesAnyImport := widest.By == token.ID || record.MatchesAll(token.Namespaces)
+	f.seesUnscoped = token.Sees(widest) && (seesAnyImport || keepsImportsOf(namespaces, x))
+	f.seesNewest = f.seesUnscoped
+	if part := tasks.Find(x.PartID(j.Value.round, 0)); part != nil && part.IsPart() && part.State == record.Succeeded {
+		f.seesNewest = token.Sees(part.Scope())
+		f.seesUnscoped = f.seesUnscoped && f.seesNewest
+	}
+	return f
+}
+
+func (f *ValueFilter) hides(v roundValue) bool {
+	switch {
+	case !f.token.HasPatterns():
+		return false
+	case v.Scope != "":
+		return !f.token.Sees(readScopeKey(wire.NewReader([]byte(v.Scope))))
+	case v.round == f.newestRound:
+		return !f.seesNewest
+	}
+	return !f.seesUnscoped
+}
+
+// keepsImportsOf reports whether the first namespace of a loop surely has all imports that the
+// parts of the loop have used.
+func keepsImportsOf(d *namespaces.Store, x *Step) bool {
+	if record.LeadsToMachineCode(x.Task.Options) { // a method cannot import
+		return true
+	}
+	n := d.Get(x.Group[0])
+	if n == nil || !n.Exists() || n.Created > x.Began {
+		return false
+	}
+	var versionBefore uint64 // of the loop, or a lower one
+	steps := d.TrailOf(n).Steps
+	if i := slices.IndexFunc(steps, func(step record.TrailStep) bool { return step.Serial == x.Serial }); i >= 0 {
+		versionBefore = steps[i].Base
+	}
+	return n.Cleared <= versionBefore
+}

@@ -1,0 +1,552 @@
+package loops
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// StretchOf returns the loop of a live task if that task runs on a draft. Only members run tasks
+// in a stretch, because the loop stores before any other message enters a line.
+func (l *Store) StretchOf(t *record.Task) *Step {
+	if x := l.Of(t); x != nil && x.Stretch.IsOpen() {
+		return x
+	}
+	return nil
+}
+
+// FollowMessage asks for a store before the wave of a new message, unless that can run on a draft.
+func (x *Step) FollowMessage(t *record.Task, level uint64) {
+	h, fallsBack := &x.Stretch, level >= since.DefaultStretches
+	matters := h.Phase == record.Drafting || (fallsBack && h.Every != 0)
+	if !matters {
+		return
+	}
+	bringsCode := fallsBack && hasSource(t.Body) // no worker has checked whether it can wait
+	if bringsCode || !x.suitsDraft(t) {
+		h.Wanted = record.ByMessage
+	}
+}
+
+// suitsDraft reports whether a message stays in the group, and can run wherever the parts can.
+func (x *Step) suitsDraft(t *record.Task) bool {
+	own, part := t.Options, x.Task.Options
+	if !x.Has(t.Namespace) || t.IsTransaction() || own.Work != part.Work {
+		return false
+	}
+	isFurtherNeed := func(need string) bool {
+		_, isArch := kinds.ArchOf(need) // it comes with the program of the parts
+		return !isArch && !kinds.IsLevel(need) && !slices.Contains(part.Needs, need)
+	}
+	asksForMore := t.Sending().Requires != nil || slices.ContainsFunc(own.Needs, isFurtherNeed)
+	return !asksForMore && len(own.After) == 0
+}
+
+// MisplacesDraft reports whether a task would begin a draft or a sprint on a worker that cannot keep it.
+// Such a worker has joined after the stretch began.
+func (l *Store) MisplacesDraft(t *record.Task, w *record.Worker) bool {
+	x := l.StretchOf(t)
+	if x == nil {
+		return false
+	}
+	return (x.OpensSprint(t) && !w.KnowsSprints()) || x.objectionTo(w) != record.NoCause
+}
+
+func DescribeLostHolder(member string) string {
+	return "the worker that had namespace " + member + " was lost or takes no more tasks"
+}
+
+// HasDraft reports whether a task must continue a draft. The first task of a stretch can run anywhere.
+func (l *Store) HasDraft(t *record.Task) bool {
+	x := l.StretchOf(t)
+	return x != nil && x.Stretch.Drafts[x.Positions[t.Namespace]] > 0
+}
+
+// ExplainedStreak is the number of successive stored rounds from which the user learns their cause.
+const ExplainedStreak = 3
+
+var storeCauses = map[record.StoreCause]string{
+	record.ByOtherWork:    "other tasks use its namespaces",
+	record.ByMessage:      "its messages leave the group, or need other code or resources than its cells",
+	record.ByFiles:        "its rounds create files",
+	record.ByDeployment:   "one of its namespaces has a deployment",
+	record.ByEndingWorker: "a worker is near the end of its lifetime",
+	record.ByFullMemory:   "the memory of a node is full",
+
+	record.ByDrainingWorker: "its workers are drained or stop",
+	record.BySpareWorker:    "further workers can take its namespaces",
+	record.ByLimit:          "its queue has limits",
+	record.BySlowRound:      "a round takes about as long as a worker's --drain-timeout, or longer",
+	record.ByTurn:           "other work has its turn on its workers",
+
+	record.ByEffect:        "its code sets timers, sends requests or chooses IDs, or can wait, save checkpoints or import namespaces",
+	record.ByRepeatedRound: "a task has failed, or has done what only a stored round can do",
+	record.ByEarlyWorker:   "a worker runs an earlier release",
+	record.ByOpenWorker:    "a worker has no sandbox, so its methods could act outside the farm",
+}
+
+func (x *Step) DescribeStretches() record.StretchInfo {
+	h := &x.Stretch
+	v := record.StretchInfo{StoreEvery: h.Every, StoredAt: h.StoredAt, RunningRound: x.Round, Storing: h.Phase == record.Storing || h.Phase == record.Committing,
+		Losses: h.Count, LossesInRow: h.InRow, LastLoss: h.LastLoss}
+	if x.Failed > 0 {
+		v.FailedRound, v.CatchesUp = h.FailedRound, x.defersFailure()
+	}
+	v.IsDefault = h.Cadence.IsDefault
+	if h.Every != 0 && h.Streak >= ExplainedStreak {
+		v.StoresBecause = storeCauses[h.Cause]
+	}
+	// The first reports of a round have the sizes of only some members, so the text waits for its end.
+	if h.Every != 0 && h.Shortage.Lasts() && h.Cause == record.ByShortage {
+		v.StoresBecause = h.Shortage.Text
+	}
+	return v
+}
+
+// A loop that begins at the level DefaultStretches has stretches without OpenStep.StoreEvery. Its user has
+// asked for nothing, so a stretch must never be worse than ordinary rounds. Before each stretch, the loop
+// therefore falls back to an ordinary round if:
+//
+//   - a round that repeats could repeat an effect outside the farm;
+//   - the last round has needed a store of its own, because a stretch of one round only adds the tasks of that store;
+//   - the last round was longer than the interval, because a loss would then cost that round of all members.
+
+func readCadence(r *wire.Reader) record.Cadence {
+	return record.Cadence{HasDefault: r.Bool(), IsDefault: r.Bool(), HasNoticed: r.Bool(), Wasted: r.Int(), Changed: r.Uint(), Busy: r.Int(), Longest: r.Int()}
+}
+
+// MeasureTask follows the report of any task. It learns from an ordinary round what a stretch would meet.
+func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.ChunkStore, at record.Moment) {
+	x := l.Of(t)
+	if at.Level < since.DefaultStretches || x == nil || x.Stretch.Every == 0 || x.Stretch.IsOpen() || !x.Has(t.Namespace) {
+		return
+	}
+	h := &x.Stretch
+	switch {
+	case c.Status == record.Failure:
+		h.CatchUp.RestUntil(x.Round + RoundsAfterFailure)
+	case c.Undraftable, earlyEffect(t, c, at) != "":
+		h.Want(record.ByEffect)
+	case c.Files != nil:
+		h.Want(record.ByFiles)
+	}
+	took := min(max(c.Duration, 0), record.MaxStoreEvery)
+	h.Cadence.Changed += chunks.NewBytes(&c.Delta)
+	h.Cadence.Busy, h.Cadence.Longest = h.Cadence.Busy+took, max(h.Cadence.Longest, took)
+	l.Touch(x)
+}
+
+// MeasureRound follows the success of a round, before its clock stops.
+func (d *DraftHolders) MeasureRound(x *Step, at record.Moment) {
+	h, c := &x.Stretch, &x.Stretch.Cadence
+	if at.Level >= since.DefaultStretches && h.Every != 0 && h.Pace.Since != 0 {
+		took := at.Now - h.Pace.Since
+		if hasStored := h.Number != 0; !hasStored {
+			h.AdaptInterval(min(took, c.TimeToStore(record.UsualStoreRate)))
+		}
+		if max(took-c.TimeToStore(record.WorstStoreRate), record.ShortestRound) >= h.Every {
+			h.Wanted = record.ByLongRound
+		}
+		d.noticeWaste(x, took, at)
+	}
+	c.Changed, c.Busy, c.Longest = 0, 0, 0
+}
+
+// noticeWaste tells the user once if a setting keeps a loop with the default interval from most of its speed.
+func (d *DraftHolders) noticeWaste(x *Step, took int64, at record.Moment) {
+	h, c := &x.Stretch, &x.Stretch.Cadence
+	hasSetting := h.Cause == record.ByOpenWorker || (h.Cause == record.ByShortage && h.Shortage.Lasts())
+	if !c.IsDefault || c.HasNoticed || !hasSetting || h.IsOpen() {
+		c.Wasted = 0
+		return
+	}
+	slots := 0
+	for _, w := range d.Workers.List {
+		if x.couldUse(w) {
+			slots += int(w.Slots)
+		}
+	}
+	parallel := int64(max(min(slots, len(x.Group)), 1))
+	computing := max(c.Longest, c.Busy/parallel) - c.TimeToStore(record.UsualStoreRate)
+	if 2*computing >= took {
+		c.Wasted = 0
+		return
+	}
+	c.Wasted += min(took-max(computing, 0), record.MaxWasteOfRound)
+	if c.Wasted < record.NoticedWaste {
+		return
+	}
+	c.HasNoticed = true
+	text := "the loop spends most of its time storing each round, because "
+	if h.Cause == record.ByShortage {
+		text += h.Shortage.Text
+	} else {
+		text += storeCauses[record.ByOpenWorker] + "; if its rounds may repeat after a crash, add --store-every 5s (StoreEvery)"
+	}
+	d.Steps.journalNotice(x, text, at.Level)
+}
+
+// Fallback returns the reason why the next round of a loop is an ordinary one although nothing else
+// prevents a stretch, or NoCause. lastRound is the reason for which the last round has needed a store.
+func (x *Step) Fallback(lastRound record.StoreCause, workers []*record.Worker) record.StoreCause {
+	switch {
+	case x.IsCatchingUp():
+	case lastRound != record.NoCause:
+		return lastRound
+	case x.Round < x.Stretch.CatchUp.OrdinaryUntil:
+		return record.ByRepeatedRound
+	}
+	for _, w := range workers {
+		if cause := x.objectionTo(w); cause != record.NoCause && x.couldUse(w) {
+			return cause
+		}
+	}
+	return record.NoCause
+}
+
+// objectionTo returns the reason why a loop with the default interval keeps no draft on a worker, or NoCause.
+func (x *Step) objectionTo(w *record.Worker) record.StoreCause {
+	_, lacksSandbox := kinds.NoSandboxIn(w.Has)
+	switch {
+	case !x.Stretch.Cadence.IsDefault:
+	case !w.KnowsFallbacks():
+		return record.ByEarlyWorker
+	case lacksSandbox && x.Task.Options.WorkKind().Name != kinds.Cell: // cells are isolated on each worker
+		return record.ByOpenWorker
+	}
+	return record.NoCause
+}
+
+// StagedPrefix, the number of a stretch and a position make the key of a reported delta.
+const StagedPrefix = "Ss/"
+
+// StorePortions is the size of the largest store that one entry applies, in portions. No reader can see
+// such a store in part. A larger one keeps transactions waiting, see ReadsCommitting.
+const StorePortions = 8
+
+func (x *Step) StagedKey(position int) string {
+	key := binary.BigEndian.AppendUint64([]byte(StagedPrefix), x.Stretch.Number)
+	return string(binary.BigEndian.AppendUint32(key, uint32(position)))
+}
+
+// IsStoreTask reports whether a live task of a loop only reports a draft. The round's parts have ended by then.
+func (x *Step) IsStoreTask(t *record.Task) bool {
+	return x.Stretch.Phase == record.Storing && t.IsPart()
+}
+
+func (l *Store) BeginStore(x *Step, at record.Moment) {
+	x.Stretch.Enter(record.Storing)
+	x.Stretch.Sprint = record.Sprint{}
+	x.Stretch.StartClock(at)
+	l.Changed(x, at.Now)
+}
+
+// StoreID returns the ID of the task that reports the draft of a member.
+func (x *Step) StoreID(position int) string {
+	return x.ID + "/s" + strconv.FormatUint(x.Stretch.Number, 36) + "-" + strconv.Itoa(position)
+}
+
+// DecodeStaged reads the record that acceptStore has written. It panics if that is damaged.
+func DecodeStaged(b []byte) (namespace string, c record.Delta) {
+	r := wire.NewReader(b)
+	version, namespace := r.Byte(), r.String()
+	c, err := record.DecodeDelta(r.Bytes())
+	if version != record.RecordVersion || err != nil || r.Done() != nil {
+		panic("scheduler: the record of a store is damaged")
+	}
+	return namespace, c
+}
+
+// TakeStaged removes the delta of a member, if there is one. It first passes the delta to use.
+func (l *Store) TakeStaged(x *Step, position int, chunks *blobs.ChunkStore, use func(*record.Delta)) {
+	key := x.StagedKey(position)
+	b := l.Rec.Get(key)
+	if b == nil {
+		return
+	}
+	_, c := DecodeStaged(b)
+	use(&c)
+	for _, it := range c.Put {
+		chunks.Unpin(it.Manifest)
+	}
+	l.Rec.Delete(key)
+}
+
+// Only committed state may act outside the group of a loop. A message waits for its wave anyway, so a store
+// can come before it. But some effects begin with the report itself, and no drop could take them back.
+// Below the level DefaultStretches, they fail their task. From then on, see interval.go.
+
+// StretchesAllow checks the report of any task against the rules for the members of a loop with stretches.
+func (l *Store) StretchesAllow(t *record.Task, c *record.Complete, at record.Moment) record.Result {
+	x := l.Of(t)
+	if x == nil || !x.Has(t.Namespace) {
+		return record.Result{Code: record.OK}
+	}
+	h := &x.Stretch
+	if h.Every == 0 && !h.IsOpen() {
+		return record.Result{Code: record.OK}
+	}
+	if h.IsOpen() && !x.IsStoreTask(t) && !c.Delta.Empty() {
+		return record.Refuse(record.Invalid, "the worker reported variables between two stores")
+	}
+	if deed := earlyEffect(t, c, at); deed != "" && at.Level < since.DefaultStretches {
+		return record.Refuse(record.Invalid, "a loop with --store-every (StoreEvery) cannot %s: resume it without that flag", deed)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// earlyEffect names something that a report would do before the next store, or returns "".
+func earlyEffect(t *record.Task, c *record.Complete, at record.Moment) string {
+	switch {
+	case c.Status == record.Blocked:
+		return "wait in farm.Wait"
+	case c.Status == record.Incomplete, c.Status == record.Success && c.Access != nil:
+		return "import namespaces"
+	case c.Status != record.Success:
+		return ""
+	case c.Removes:
+		return "remove its namespaces"
+	case len(c.Replies) > 0:
+		return "send requests"
+	case len(c.Timers) > 0:
+		return "set or cancel timers"
+	}
+	for _, child := range c.Submits {
+		switch {
+		case child.IsTimerLink(t, at):
+			return "set or cancel timers"
+		case !strings.Contains(child.ID, "/"):
+			return "choose the IDs of tasks"
+		case child.Options.UniqueOrNil() != nil:
+			return "use unique keys"
+		case child.Job != "":
+			return "add tasks to jobs"
+		}
+	}
+	return ""
+}
+
+// hasSource reports whether an encoded api.Work has source, and not only the call of a stored function.
+func hasSource(body []byte) (has bool) {
+	const sourceField = 1
+	record.ReadFields(body, func(field uint64, _ []byte, _ bool) { has = has || field == sourceField })
+	return has
+}
+
+// A timer, a request or a task with a chosen ID acts as soon as it exists, so a stretch must not create it.
+// Repeating the round as an ordinary one would be wrong too: random code would draw again, and its rare
+// events would become rarer. So from the level DefaultStretches on, the task succeeds, and the stretch
+// withholds its subtasks, its timers and the removal of its namespace. The loop stores after that wave, and
+// these effects begin in the command that decides the store. A removal empties the draft at once, so the
+// store has only what later messages of that wave have created.
+//
+// Suppose that c3 sets a timer in round 50. The tasks that end after it in that wave may send messages, and
+// these must keep their place behind those of c3. So the stretch withholds the effects of all later reports too.
+
+// EffectsPrefix, the number of a stretch and a counter make the key of the withheld effects of a report.
+const EffectsPrefix = "Sr/"
+
+// maxWithheldBytes limits the effects of one stretch, because one log entry applies them all.
+const maxWithheldBytes = StorePortions * active.MaxPortion
+
+func readWithheldEffects(r *wire.Reader) record.WithheldEffects {
+	return record.WithheldEffects{Count: r.Uint(), Bytes: r.Uint()}
+}
+
+// Effects is the content of such a record.
+type Effects struct {
+	Sender *record.Task     // as it was at its report
+	Report *record.Complete // only with the effects
+	pinned []*record.Submit // the subtasks whose arguments stay in the farm meanwhile
+}
+
+func (x *Step) effectsKey(index uint64) string {
+	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(EffectsPrefix), x.Stretch.Number), index))
+}
+
+func (e *Effects) record() []byte {
+	b := wire.AppendBytes([]byte{record.RecordVersion}, e.Sender.Append(nil))
+	return record.AppendSubmits(wire.AppendBytes(b, e.Report.AppendTo(nil)), e.pinned)
+}
+
+func DecodeEffects(b []byte) (e Effects, err error) {
+	r := wire.NewReader(bytes.Clone(b))
+	if v := r.Byte(); v != record.RecordVersion {
+		return e, &record.VersionError{What: "record of withheld effects", Got: v, Want: record.RecordVersion}
+	}
+	if e.Sender, err = record.DecodeTask(r.Bytes()); err != nil {
+		return e, err
+	}
+	c, err := record.DecodeCommand(wire.NewReader(r.Bytes()))
+	if err != nil {
+		return e, err
+	}
+	report, isReport := c.(*record.Complete)
+	if !isReport {
+		return e, wire.ErrCorrupt
+	}
+	e.Report = report
+	if e.pinned, err = record.ReadSubmits(r); err != nil {
+		return e, err
+	}
+	return e, r.Done()
+}
+
+// WithholdsEffects reports whether the effects of a successful task in a stretch must wait for the store.
+func (x *Step) WithholdsEffects(t *record.Task, c *record.Complete, at record.Moment) bool {
+	followsOthers := x.Stretch.Withheld.Count > 0 && len(c.Submits) > 0
+	return at.Level >= since.DefaultStretches && (followsOthers || earlyEffect(t, c, at) != "")
+}
+
+// WithholdEffects keeps the effects of a successful task, and returns the verdict for the rest of its report.
+func (l *Store) WithholdEffects(x *Step, t *record.Task, v record.Verdict, chunks *blobs.ChunkStore) record.Verdict {
+	h, c, sender := &x.Stretch, v.Report, *t
+	x.CountSprintedWaves(&sender, t)
+	e := Effects{Sender: &sender, Report: &record.Complete{Status: record.Success, Submits: c.Submits, Timers: c.Timers, Replies: c.Replies, Removes: c.Removes}}
+	for _, child := range v.Children {
+		if input := child.Options.AttachedOrNil().OnlyInput(); input != nil {
+			chunks.Pin(input.Input)
+			e.pinned = append(e.pinned, &record.Submit{Kind: record.Run, Options: &record.TaskOptions{Attached: input}})
+		}
+	}
+	entry := e.record()
+	l.Rec.Put(x.effectsKey(h.Withheld.Count), entry)
+	h.Withheld.Count++
+	h.Withheld.Bytes += uint64(len(entry))
+
+	rest := *c
+	rest.Submits, rest.Timers, rest.Replies, rest.Removes = nil, nil, nil, false
+	return record.Verdict{Report: &rest, Checked: v.Checked}
+}
+
+// TakeEffects removes the withheld effects of a stretch, and returns them in the order of their reports.
+// The chunks of their arguments last until the end of the command. It panics if a record is damaged.
+func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) {
+	for i := range x.Stretch.Withheld.Count {
+		e, err := DecodeEffects(l.Rec.Get(x.effectsKey(i)))
+		if err != nil {
+			panic("scheduler: record of withheld effects: " + err.Error())
+		}
+		l.Rec.Delete(x.effectsKey(i))
+		for _, child := range e.pinned {
+			chunks.Unpin(child.Options.Attached.Input)
+		}
+		list = append(list, e)
+	}
+	x.Stretch.Withheld = record.WithheldEffects{}
+	return list
+}
+
+// outgrowsStretch reports whether a task has done what no stretch can withhold. n is its namespace.
+//
+// A task that waits or lacks an import has spoilt its draft, but workers begin no draft with such code
+// (Complete.Undraftable). A withheld removal would cancel the messages of its namespace to itself too late.
+// The calls of a sprint are no tasks, so no subtask can depend on them.
+func (d *DraftHolders) outgrowsStretch(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
+	switch {
+	case c.Status == record.Blocked, c.Status == record.Incomplete:
+		return true
+	case c.Status == record.DraftLost:
+		return c.Undraftable
+	case c.Status != record.Success:
+		return false
+	case x.ReportsSprint(t) && x.DependsOnCall(c.Submits):
+		return true
+	case !c.Removes:
+		return x.Stretch.Withheld.Bytes > maxWithheldBytes && len(c.Submits) > 0
+	}
+	next := x.FirstHeld(LoopGate)
+	isWaveAdmitted := next == nil || next.Link().Wave > x.Wave
+	meetsOwnMessage := c.Undraftable || !isWaveAdmitted || slices.ContainsFunc(n.Tasks[1:], (*record.Task).IsOwnMessage)
+	return meetsOwnMessage || !d.Workers.Get(t.Worker).KnowsFallbacks()
+}
+
+// DependsOnCall reports whether one of the subtasks in a report depends on a task of the loop that is not among them.
+func (x *Step) DependsOnCall(subtasks []*record.Submit) bool {
+	isEarlier := map[string]bool{}
+	isCall := func(id string) bool { return strings.HasPrefix(id, x.ID+"/") && !isEarlier[id] }
+	for _, c := range subtasks {
+		if c.Options != nil && slices.ContainsFunc(c.Options.Timing.After, isCall) {
+			return true
+		}
+		isEarlier[c.ID] = true
+	}
+	return false
+}
+
+// The committed items of a member are outdated while it has a draft. So any other task for that member,
+// such as a cell, a set or a timer, waits outside the line as a latecomer, and the loop's tasks pass it.
+// The stretch then ends with its round, and the rounds are ordinary while a member has such a task.
+//
+// Below the level RequestedStores, a few tasks enter a line in other ways, for example folds. joinLine
+// then gives up the stretch, so a forgotten way costs time but changes no result.
+
+// AddMembers lists the group of a loop whose stretch is open.
+func (l *Store) AddMembers(x *Step) {
+	for _, name := range x.Group {
+		l.Members[name] = x
+	}
+}
+
+// HasOtherWork reports whether other tasks want a member of a loop that has no live task itself.
+func (l *Store) HasOtherWork(x *Step, name string, lines *namespaces.Store, f *Latecomers) bool {
+	if other := l.Members[name]; other != nil && other != x {
+		return true
+	}
+	hasWaiting := len(f.ByLine[name])+len(f.Gates[name]) > 0
+	return lines.Head(name) != nil || (hasWaiting && !x.postponesSteering())
+}
+
+// StretchBefore returns another loop whose open stretch keeps a task out of its lines, or nil.
+func (l *Store) StretchBefore(t *record.Task) *Step {
+	if len(l.Members) == 0 {
+		return nil
+	}
+	for _, name := range t.OrderedLines() {
+		if x := l.Members[name]; x != nil && x != l.Of(t) {
+			return x
+		}
+	}
+	return nil
+}
+
+// KeepsOut reports whether a task must wait for the store of another loop.
+func (l *Store) KeepsOut(t *record.Task, level uint64) bool {
+	return (t.FoldOf == "" || level >= since.RequestedStores) && l.StretchBefore(t) != nil
+}
+
+// HasFoldFor reports whether a fold task must follow earlier ones that have waited for a store.
+func (f *Latecomers) HasFoldFor(t *record.Task) bool {
+	isFold := func(t *record.Task) bool { return t.FoldOf != "" }
+	return isFold(t) && slices.ContainsFunc(f.ByLine[t.Namespace], isFold)
+}
+
+// ReadsCommitting reports whether a transaction could see a store that is applied only in part.
+func (l *Store) ReadsCommitting(t *record.Task) bool {
+	isCommitting := func(name string) bool {
+		x := l.Members[name]
+		return x != nil && x.Stretch.Phase == record.Committing
+	}
+	return len(l.Members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
+}
+
+// LoseDeployedStretches gives up the stretches with a member that has just got a deployment. From
+// the level RequestedStores on, the leader has waited for their stores.
+func (l *Store) LoseDeployedStretches(deploymentOf func(string) *record.Deployment, now int64) {
+	isDeployed := func(name string) bool { return deploymentOf(name) != nil }
+	for _, x := range l.Loops {
+		if x.Stretch.CanBeLost() && slices.ContainsFunc(x.Group, isDeployed) {
+			l.LoseStretch(x, "a deployment has taken over one of its namespaces", now)
+		}
+	}
+}

@@ -1,0 +1,512 @@
+package loops
+
+import (
+	"cmp"
+	"slices"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/resources"
+	"farm/scheduler/internal/access"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/placement"
+	"farm/scheduler/internal/workers"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// A round ends only when all members have run. If an input of an hour took the slot of one member
+// between two waves, the whole loop would wait for that hour. So from the level KeptSeats on, a running
+// loop has a foothold: seats on some workers, whose slots and resources the placement keeps for it.
+//
+//	against              the loop keeps
+//	a lower priority     one slot for each member, as far as the workers have slots
+//	the same priority    its share of the slots
+//	any priority         an anchor: one slot on each worker with its drafts, until it has stored them
+//
+// The foothold belongs to the loop, and not to its tasks. It is stored, and changes only in a review:
+// a few times a second, and before each stretch.
+//
+// No rule asks what a loop waits for. A loop that has run nothing for FootholdPatience keeps only its
+// anchors, until one of its tasks runs again. So other kept slots can delay work, but never block it.
+//
+//	layout.go  a review finds the workers that suit the loop
+//	layout.go   and divides their slots
+//	layout.go  a stretch lays its members out on the seats
+//	reservation.go  the anchors outlast all of this
+//	internal/placement        keep.go keeps other tasks from the seats
+
+const (
+	// ReviewInterval is the shortest time between two regular reviews of a loop.
+	ReviewInterval = record.Second / 4
+	// reviewSpacing lengthens that time for each member and worker that the reviews of all loops examine.
+	reviewSpacing = record.Second / 100_000
+	// FootholdPatience lets a foothold outlast a short task of others, such as a cell that looks at a member.
+	FootholdPatience = 3 * record.Second
+	// PauseWithSlots is the time for which a loop counts as running while it pauses for other work in its group.
+	PauseWithSlots = 30 * record.Second
+)
+
+// foothold is the stored part of a loop's claim to workers. It is zero below the level KeptSeats.
+type foothold struct {
+	reviewed  int64 // log time
+	idleSince int64 // of the first review at which the loop ran nothing, or 0
+
+	Priority int32
+	each     resources.Amounts // what a part asks for
+	Seats    []Seat            // by the ID of their worker
+
+	mustLeave bool  // other work has its turn in a slot that the stretch needs
+	spreadAt  int64 // log time from which a new layout is worth a store, or 0
+
+	crowded    bool // as in placement.Keep, like crowdSlots
+	crowdSlots int
+}
+
+// Seat is the part of one worker that a loop keeps.
+type Seat struct {
+	Worker   string
+	Slots    int // as in placement.Keep, like share and anchored
+	Share    int
+	anchored bool
+	Usable   int // slots that no other work uses or waits for
+}
+
+func (h *foothold) exists() bool { return h.reviewed != 0 || len(h.Seats) > 0 || h.mustLeave }
+
+// Wish returns the reason why a loop must store its drafts or begin none, or NoCause.
+func (h *foothold) Wish(now int64) record.StoreCause {
+	switch {
+	case h.mustLeave:
+		return record.ByTurn
+	case h.spreadAt != 0 && h.spreadAt <= now:
+		return record.BySpareWorker
+	}
+	return record.NoCause
+}
+
+// SeatOn returns the seat on a worker. It is zero if the loop has none there.
+func (h *foothold) SeatOn(worker string) Seat {
+	if i, found := slices.BinarySearchFunc(h.Seats, worker, func(s Seat, id string) int { return cmp.Compare(s.Worker, id) }); found {
+		return h.Seats[i]
+	}
+	return Seat{}
+}
+
+func (h *foothold) append(b []byte) []byte {
+	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.reviewed), h.idleSince), h.spreadAt)
+	b = record.AppendAmounts(wire.AppendInt(wire.AppendBool(b, h.mustLeave), int64(h.Priority)), h.each)
+	b = wire.AppendUint(b, uint64(len(h.Seats)))
+	for _, s := range h.Seats {
+		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, s.Worker), uint64(s.Slots)), uint64(s.Share))
+		b = wire.AppendUint(wire.AppendBool(b, s.anchored), uint64(s.Usable))
+	}
+	if h.crowded {
+		b = wire.AppendUint(b, uint64(h.crowdSlots))
+	}
+	return b
+}
+
+func (h *foothold) read(r *wire.Reader) {
+	h.reviewed, h.idleSince, h.spreadAt = r.Int(), r.Int(), r.Int()
+	h.mustLeave, h.Priority, h.each = r.Bool(), int32(r.Int()), record.ReadAmounts(r)
+	for range r.Count() {
+		h.Seats = append(h.Seats, Seat{Worker: r.String(), Slots: int(r.Uint()), Share: int(r.Uint()), anchored: r.Bool(), Usable: int(r.Uint())})
+	}
+	if len(r.Rest()) > 0 {
+		h.crowded, h.crowdSlots = true, int(r.Uint())
+	}
+}
+
+// Footholds reviews the footholds of all loops, and passes them to the placement. It has no records.
+type Footholds struct {
+	*DraftHolders
+	Placement   *placement.Placement
+	Tokens      *access.TokenList
+	Health      *workers.Health
+	Deployments *active.DeploymentList
+	Counters    *record.Counters
+}
+
+func (x *Step) AsTenant() placement.Loop { return placement.Loop(x.Serial) }
+
+// set replaces the foothold of a loop, except for the anchors of its drafts.
+func (f *Footholds) set(x *Step, h foothold) {
+	f.anchorDrafts(x, &h)
+	f.release(x)
+	x.Foothold = h
+	f.keep(x)
+}
+
+// keep tells the placement about the seats of a loop.
+func (f *Footholds) keep(x *Step) {
+	h := &x.Foothold
+	for _, s := range h.Seats {
+		keep := placement.Keep{Priority: h.Priority, Each: h.each, Slots: s.Slots, Share: s.Share, Anchored: s.anchored}
+		keep.Crowded, keep.CrowdSlots = h.crowded, h.crowdSlots
+		f.Placement.SetKeep(s.Worker, x.AsTenant(), keep)
+	}
+}
+
+// Loaded follows the loading of the steps.
+func (f *Footholds) Loaded() {
+	f.followLevel()
+	for _, x := range f.Steps.Loops {
+		f.keep(x)
+		f.CountSprinters(x)
+	}
+}
+
+// settingsOf returns the settings of the queue of a loop's parts.
+func (f *Footholds) settingsOf(x *Step) (s placement.Settings) {
+	if q := f.Placement.Queue(x.Task.Options.QueueName()); q != nil {
+		s = q.Settings()
+	}
+	if x.Task.Options.Key == "" {
+		s.KeyLimits = placement.Limits{}
+	}
+	return s
+}
+
+// mayKeep reports whether a loop runs, and waits neither for a person nor for the rate of its queue.
+func (f *Footholds) mayKeep(x *Step, at record.Moment) bool {
+	hasEnded := x.Ending || x.Undone || x.HasSucceeded()
+	if at.Level < since.KeptSeats || at.Paused || hasEnded || x.IsStopped() || x.NeedsRepair() {
+		return false
+	}
+	s := f.settingsOf(x)
+	return !s.Paused && s.Limits.Rate.Count == 0 && s.KeyLimits.Rate.Count == 0
+}
+
+// ReleaseIfHalted ends the foothold of a step that may keep nothing. It follows each change of a step.
+func (f *Footholds) ReleaseIfHalted(x *Step, at record.Moment) {
+	if !x.Foothold.exists() {
+		return
+	}
+	f.liftAnchors(x, at)
+	awaitsStore := x.HoldsAnchors(at.Level) && !x.Ending // the next review leaves it only its anchors
+	if !f.mayKeep(x, at) && !awaitsStore {
+		f.release(x)
+	}
+}
+
+// release ends the foothold of a loop, with its anchors.
+func (f *Footholds) release(x *Step) {
+	for _, s := range x.Foothold.Seats {
+		f.Placement.SetKeep(s.Worker, x.AsTenant(), placement.Keep{})
+	}
+	x.Foothold = foothold{}
+	f.Steps.Touch(x)
+}
+
+// FollowCommand follows each accepted command.
+func (f *Footholds) FollowCommand(c record.Command, at record.Moment) {
+	switch c.(type) {
+	case *record.SetQueue:
+		for _, x := range f.Steps.Loops {
+			f.ReleaseIfHalted(x, at)
+			if x.HoldsAnchors(at.Level) && !f.mayKeep(x, at) {
+				f.keepOnlyAnchors(x, at)
+			}
+		}
+	case *record.RaiseLevel:
+		if at.Level < since.FirmAnchors {
+			return
+		}
+		f.followLevel()
+		for _, x := range f.Steps.Loops {
+			f.set(x, x.Foothold.clone())
+			f.liftAnchors(x, at)
+		}
+	}
+}
+
+// isUnderWay reports whether a loop has seats, or could get some. The parts of its first round wait
+// like single tasks, so all of them must have started.
+func (f *Footholds) isUnderWay(x *Step) bool {
+	if len(x.Foothold.Seats) > 0 || x.Stretch.IsIn(record.Sprinting) {
+		return true
+	}
+	used := f.Placement.UsedBy(x.AsTenant())
+	return used > 0 && (x.Round > 1 || used >= x.Parts)
+}
+
+func (f *Footholds) nextReview(x *Step) int64 {
+	examined := len(f.Steps.Loops) * (len(x.Group) + len(f.Workers.List))
+	return x.Foothold.reviewed + ReviewInterval + int64(examined)*reviewSpacing
+}
+
+// ReviewDue reviews the loops whose time has come. It precedes the commands of a log entry, so it
+// never sees a loop in the gap between two waves.
+func (f *Footholds) ReviewDue(at record.Moment) {
+	if at.Level < since.KeptSeats {
+		return
+	}
+	for _, x := range f.Steps.Loops {
+		if f.nextReview(x) > at.Now || !f.isUnderWay(x) {
+			continue
+		}
+		f.ReleaseIfHalted(x, at)
+		switch {
+		case f.mayKeep(x, at):
+			f.review(x, at)
+		case !x.HoldsAnchors(at.Level) || x.Ending:
+		case f.awaitsResumption(x):
+			f.release(x)
+		default:
+			f.keepOnlyAnchors(x, at)
+		}
+	}
+}
+
+// EachDeadline calls next with the log times at which a review could let another task start.
+func (f *Footholds) EachDeadline(next func(int64)) {
+	keepsFromOthers := func(x *Step) bool { return len(x.Foothold.Seats) > 0 && len(f.Tasks.ByID) > x.Live }
+	if !slices.ContainsFunc(f.Steps.Loops, keepsFromOthers) || !f.Placement.HasRivals() {
+		return
+	}
+	for _, x := range f.Steps.Loops {
+		if keepsFromOthers(x) {
+			next(f.nextReview(x))
+		}
+	}
+}
+
+// review renews the foothold of a loop, or ends it if the loop has been idle for too long.
+func (f *Footholds) review(x *Step, at record.Moment) {
+	d, idleSince := f.survey(x, at), cmp.Or(x.Foothold.idleSince, at.Now)
+	switch {
+	case d.isWorking():
+		f.divide(d, at)
+	case len(x.Foothold.Seats) > 0 && at.Now < idleSince+FootholdPatience:
+		f.divide(d, at)
+		x.Foothold.idleSince = idleSince
+	default:
+		f.keepOnlyAnchors(x, at)
+		x.Foothold.mustLeave = x.Foothold.mustLeave || x.Stretch.IsIn(record.Sprinting)
+		if x.HoldsAnchors(at.Level) { // its seats are no reason for further patience
+			x.Foothold.idleSince = idleSince
+		}
+	}
+}
+
+// Guide completes the preference for a candidate. n is its namespace, or nil.
+func (f *Footholds) Guide(t *record.Task, n *record.Namespace, prefer *placement.Preference) {
+	if f.Counters.Level < since.KeptSeats || len(f.Steps.Loops) == 0 {
+		return
+	}
+	prefer.Loop = f.Steps.lenderOf(t, n)
+	if x := f.Steps.StretchOf(t); x != nil {
+		prefer.Bound = f.Steps.HasDraft(t) || x.beginsDraftOnHolder(t, prefer)
+		prefer.Instant = x.IsStoreTask(t) || x.OpensSprint(t) || x.ReportsSprint(t)
+	}
+}
+
+// LoopInTheWay returns the oldest loop that keeps slots of a worker from a waiting task, or nil.
+func (f *Footholds) LoopInTheWay(w *record.Worker, t *record.Task) *Step {
+	for _, loop := range w.Place.LoopsKeepingFrom(t.Priority) {
+		i, isOpen := slices.BinarySearchFunc(f.Steps.Loops, loop, func(x *Step, l placement.Loop) int { return cmp.Compare(x.AsTenant(), l) })
+		if isOpen && loop != t.Tenant() {
+			return f.Steps.Loops[i]
+		}
+	}
+	return nil
+}
+
+// The rounds of a stretch are lost unless its round ends and its store follows, and both need a slot on
+// each worker with a draft. So from the level FirmAnchors on, one rule outranks all others: as long as a
+// draft is open, its anchor holds. No priority takes that slot or its resources, no review gives it up,
+// and no other task takes a place within the limits of the loop's queues.
+//
+// The loop pays for this by leaving. Suppose that an urgent job arrives at a worker with four slots. It
+// gets three at once, and the next review sees that it waits for the fourth. The loop ends its round in
+// that slot and stores. It begins no further stretch there for as long as the job waits.
+//
+// Two loops never share an anchor. If loops outnumber their slots, they run ordinary rounds.
+
+// HoldsAnchors reports whether a loop has drafts, or begins some, that only a store can save.
+func (x *Step) HoldsAnchors(level uint64) bool {
+	return level >= since.FirmAnchors && x.Stretch.CanBeLost()
+}
+
+// anchor adds an anchor to the seat on a worker, which it creates if necessary.
+func (h *foothold) anchor(x *Step, worker string) {
+	if len(h.Seats) == 0 {
+		h.Priority, h.each = x.Task.Priority, x.Task.Options.Requires.ForPlacement().Amounts
+	}
+	i, found := slices.BinarySearchFunc(h.Seats, worker, func(s Seat, id string) int { return cmp.Compare(s.Worker, id) })
+	if !found {
+		h.Seats = slices.Insert(h.Seats, i, Seat{Worker: worker})
+	}
+	h.Seats[i].anchored, h.Seats[i].Slots = true, max(h.Seats[i].Slots, 1)
+}
+
+func (h *foothold) clone() foothold {
+	c := *h
+	c.Seats = slices.Clone(h.Seats)
+	return c
+}
+
+// anchorDrafts completes a new foothold of a loop, whatever has decided about its other seats.
+func (f *Footholds) anchorDrafts(x *Step, h *foothold) {
+	if !x.HoldsAnchors(f.Counters.Level) {
+		return
+	}
+	_, drafts := f.countMembers(x)
+	for _, w := range f.Workers.List {
+		if drafts[w] > 0 {
+			h.anchor(x, w.ID)
+		}
+	}
+}
+
+// FollowAssignment anchors a draft that begins on a worker which the last review has not foreseen.
+func (f *Footholds) FollowAssignment(t *record.Task) {
+	x := f.Steps.StretchOf(t)
+	if x == nil || t.State != record.Running || !x.HoldsAnchors(f.Counters.Level) {
+		return
+	}
+	if x.Foothold.SeatOn(t.Worker).anchored {
+		return
+	}
+	f.set(x, x.Foothold.clone())
+}
+
+// liftAnchors ends the anchors of a loop whose stretch has ended.
+func (f *Footholds) liftAnchors(x *Step, at record.Moment) {
+	isAnchored := func(s Seat) bool { return s.anchored }
+	if at.Level < since.FirmAnchors || x.Stretch.CanBeLost() || !slices.ContainsFunc(x.Foothold.Seats, isAnchored) {
+		return
+	}
+	h := x.Foothold.clone()
+	for i := range h.Seats {
+		h.Seats[i].anchored = false
+	}
+	f.set(x, h)
+}
+
+// followLevel begins the rules of this file when the farm has reached their level, or has loaded its state.
+func (f *Footholds) followLevel() {
+	if f.Counters.Level >= since.FirmAnchors {
+		f.Placement.HoldAnchors()
+	}
+}
+
+// awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would bring
+// its store nearer, and anchors would block the work for which somebody has paused the queue.
+func (f *Footholds) awaitsResumption(x *Step) bool {
+	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.Stretch.IsIn(record.Sprinting)
+}
+
+// keepOnlyAnchors gives up all other seats of a loop. No share then decides when the loop must leave, so
+// it leaves for any waiting task that has at least its priority.
+func (f *Footholds) keepOnlyAnchors(x *Step, at record.Moment) {
+	f.set(x, foothold{reviewed: at.Now})
+	x.Foothold.mustLeave = f.anchorsHinderRival(x)
+}
+
+// anchorsHinderRival reports whether an anchor of a loop keeps a task with at least its priority waiting.
+func (f *Footholds) anchorsHinderRival(x *Step) bool {
+	if !x.HoldsAnchors(f.Counters.Level) {
+		return false
+	}
+	keep := placement.Keep{Priority: x.Foothold.Priority, Each: x.Foothold.each}
+	for _, r := range f.Placement.Rivals(x.Task.Priority, 1) {
+		t := r.First.Owner.(*record.Task)
+		hinders := func(s Seat) bool {
+			w := f.Workers.Get(s.Worker)
+			if !s.anchored || w == nil || !w.Place.Suits(r.First) {
+				return false
+			}
+			return t.Suspect(f.Counters.Level) || w.Place.AwaitsAnchor(r.First, x.AsTenant(), keep)
+		}
+		if t.Tenant() != x.AsTenant() && slices.ContainsFunc(x.Foothold.Seats, hinders) {
+			return true
+		}
+	}
+	return false
+}
+
+// vacateForRivals gives up whole sites for the tasks that an anchor would hinder, although the site has
+// slots to spare. These are urgent tasks that need much of a worker, and tasks that must run alone.
+func (d *Division) vacateForRivals() {
+	keep := placement.Keep{Priority: d.loop.Task.Priority, Each: d.each}
+	for _, r := range d.rivals {
+		t, left := r.First.Owner.(*record.Task), r.Count
+		for _, s := range slices.Backward(d.sites) {
+			if left == 0 || !s.suits(r.First) {
+				continue
+			}
+			isOutranked := t.Priority > keep.Priority && s.on.Place.AwaitsAnchor(r.First, d.loop.AsTenant(), keep)
+			if isOutranked || t.Suspect(d.level) {
+				s.Usable, s.outranked = 0, true
+				left--
+			}
+		}
+	}
+}
+
+// KeepsLimitFrom reports whether a candidate must wait for a store, because it would take a place within
+// a limit that the rest of the stretch needs. The loop then stores after its round.
+func (f *Footholds) KeepsLimitFrom(t *record.Task) (keeps bool) {
+	if len(f.Steps.Members) == 0 || !t.Placing.Limited() || f.Steps.StretchOf(t) != nil {
+		return false
+	}
+	for _, x := range f.Steps.Loops {
+		o := x.Task.Options
+		sharesLimit := t.Placing.SharesLimitWith(o.QueueName(), o.Key) || t.Placing.SharesLimitWith(record.DefaultQueue, "")
+		if !sharesLimit || !x.HoldsAnchors(f.Counters.Level) || len(x.Foothold.Seats) == 0 {
+			continue
+		}
+		keeps = true
+		if x.Stretch.Wanted == record.NoCause {
+			x.Stretch.Wanted = record.ByTurn
+			f.Steps.Touch(x)
+		}
+	}
+	return keeps
+}
+
+// leaveLimitToOthers lets a loop without tasks run an ordinary round if other tasks wait within its limits.
+func (f *Footholds) leaveLimitToOthers(x *Step, at record.Moment) {
+	o := x.Task.Options
+	isAwaited := func(queue, key string) bool { return f.Placement.Queue(queue).HasCandidatesUnderLimit(key) }
+	if at.Level >= since.FirmAnchors && (isAwaited(o.QueueName(), o.Key) || isAwaited(record.DefaultQueue, "")) {
+		x.Foothold.mustLeave = true
+		f.Steps.Touch(x)
+	}
+}
+
+// SkipCrowd follows a candidate that has found no worker. If its loop is in a crowd, the other members would
+// find none either, and each command would take quadratic time to learn that.
+func (f *Footholds) SkipCrowd(t *record.Task) {
+	isInCrowd := func(candidate *placement.Task) bool {
+		t := candidate.Owner.(*record.Task)
+		x := f.Steps.Of(t)
+		return x != nil && x.Foothold.crowded && !x.Stretch.IsOpen() && !t.Suspect(f.Counters.Level)
+	}
+	if isInCrowd(&t.Placing) && t.Placing.IsSkipped() {
+		f.Placement.SkipAlike(&t.Placing, isInCrowd)
+	}
+}
+
+// lenderOf returns the loop whose kept slots a task can use. A loop lends them to a task that is ahead of it
+// in a line, and to the work for which it pauses. n is the task's namespace, or nil.
+func (l *Store) lenderOf(t *record.Task, n *record.Namespace) placement.Loop {
+	if x := l.loopAround(t); x != nil && x.IsPausing() {
+		return x.AsTenant()
+	}
+	if t.Tenant() != 0 || n == nil || len(n.Tasks) == 0 {
+		return t.Tenant()
+	}
+	return n.Tasks[len(n.Tasks)-1].Tenant()
+}
+
+// Allowance returns Draft.GuestSlots and Draft.StretchSlots.
+func (d *DraftHolders) Allowance(t *record.Task) (guestSlots, stretchSlots int) {
+	w := d.Workers.Get(t.Worker)
+	if w == nil || len(d.Steps.Loops) == 0 || d.Steps.StretchOf(t) != nil {
+		return 0, 0
+	}
+	a := w.Place.AllowanceFor(&t.Placing, t.Priority, d.Steps.lenderOf(t, d.Namespaces.Get(t.Home())))
+	return a.GuestSlots, a.Anchors
+}

@@ -1,0 +1,155 @@
+package loops
+
+import (
+	"bytes"
+	"slices"
+
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// HasLeftNothing reports whether all parts of a plain step have expired or were removed. Its ID is
+// then free, like the ID of a task.
+func (x *Step) HasLeftNothing(tasks active.TaskTable) bool {
+	if x.IsLoop() || x.IsUndoneForGood() || x.Live > 0 || x.Holds {
+		return false
+	}
+	for i := range x.Group {
+		if tasks.Find(x.PartID(0, i)) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// SpaceForStep checks that a step is open or can be opened.
+func (l *Store) SpaceForStep(x *Step) record.Result {
+	switch {
+	case l.Open[x.ID] != nil:
+	case len(l.Open) >= record.MaxOpenSteps:
+		return record.Crowded("%d steps are unfinished, which is the limit", record.MaxOpenSteps)
+	case x.IsLoop() && len(l.Loops) >= record.MaxOpenLoops:
+		return record.Crowded(`%d loops run, have failed or are stopped, which is the limit: see "farm status"`, record.MaxOpenLoops)
+	}
+	return record.Result{Code: record.OK}
+}
+
+func TakenByStep(t *record.Task) record.Result {
+	return record.Refuse(record.Conflict, "task %s belongs to another step: use another ID for this step", t.ID)
+}
+
+// HasOpenLoop reports whether a running, failed or stopped loop has an ID. No task can take that ID,
+// because "farm task wait" and "farm task cancel" would find the task, and miss the loop.
+func (l *Store) HasOpenLoop(id string) bool {
+	x := l.Open[id]
+	return x != nil && x.IsLoop()
+}
+
+// SeesStep reports whether a token applies to all parts of a step. nil sees all steps.
+func SeesStep(t *record.Token, x *Step) bool {
+	if t == nil || t.Unrestricted() {
+		return true
+	}
+	seesTask := x.Task == nil || t.Sees(record.ScopeOf(x.By, record.Run, x.Group[0], x.Task.Options))
+	return seesTask && t.CoversGroup(x.Group).Code == record.OK
+}
+
+// WithMovedPart returns x, or for GroupAllowed a copy in which the part with the step's own ID has
+// a later position. A user can try a step in c2, and then repeat it in c{0..3}. The ID of that
+// part has no position in it, so the part can follow its namespace, and does not run twice.
+func (x *Step) WithMovedPart(names []string) *Step {
+	to := slices.Index(names, x.Group[x.AloneAt])
+	if !x.Alone || to < len(x.Group) {
+		return x
+	}
+	moved := &Step{ID: x.ID, StepProgress: x.StepProgress, Live: x.Live}
+	moved.Group = slices.Concat(x.Group, names[len(x.Group):])
+	moved.Group[x.AloneAt] = names[x.AloneAt]
+	moved.Members = make([]MemberFlags, len(names))
+	copy(moved.Members, x.Members)
+	moved.MovePart(to)
+	return moved
+}
+
+// MovePart moves the part with the step's own ID, and the messages that wait for that part.
+func (x *Step) MovePart(to int) {
+	from := int(x.AloneAt)
+	x.AloneAt = uint64(to)
+	x.Members[from], x.Members[to] = x.Members[to], x.Members[from]
+	if messages := x.Held[from]; messages != nil {
+		delete(x.Held, from)
+		x.Held[to] = messages
+	}
+}
+
+// GroupAllowed checks that a repeated step gives no namespace a second part, and adopts no task.
+func (x *Step) GroupAllowed(names []string, tasks active.TaskTable) record.Result {
+	isShorter := len(names) < len(x.Group)
+	for i, name := range names[:min(len(names), len(x.Group))] {
+		if name != x.Group[i] && (isShorter || !x.isVacant(i, tasks)) {
+			return record.Refuse(record.Conflict, "step %s exists, but its task %s belongs to %s: name the namespaces as the step did, "+
+				"and use another ID only for new work", x.ID, x.PartID(0, i), x.Group[i])
+		}
+	}
+	for i := range names {
+		if i < len(x.Members) && x.Members[i]&PartSucceeded != 0 {
+			continue
+		}
+		if t := tasks.Find(x.PartID(0, i)); t.IsOfOtherStep(x.ID) { // it has taken the ID of a missing part
+			return TakenByStep(t)
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+// isVacant reports whether nothing of a plain step refers to a position.
+func (x *Step) isVacant(position int, tasks active.TaskTable) bool {
+	return x.Live == 0 && x.Members[position]&^partExpected == 0 && tasks.Find(x.PartID(0, position)) == nil
+}
+
+// ExpectAgain records whether the client of a repeated step will submit the part for a position.
+func (x *Step) ExpectAgain(position int, isResumed bool, tasks active.TaskTable) {
+	t := tasks.Find(x.PartID(0, position))
+	if t == nil && !isResumed { // a part that has expired or was removed runs again
+		x.Members[position] &^= PartSucceeded
+	}
+	if x.Members[position]&PartSucceeded != 0 {
+		return
+	}
+	hasFailed := t != nil && (t.State == record.Failed || t.State == record.Cancelled)
+	isReplaced := isResumed && hasFailed
+	x.Expect(position, t == nil || isReplaced)
+}
+
+func (x *Step) BeginResume(order uint64) {
+	x.Resumed, x.ResumeFrom, x.Trace.RevivesOnly = order, 1, false
+}
+
+// ContinuesCheckpoint reports whether the failed part of a loop runs again with its checkpoint. Such a
+// part keeps its body. So corrected code or other arguments need a new part, which starts from the beginning.
+func (x *Step) ContinuesCheckpoint(t *record.Task, checkpoints *blobs.CheckpointList, level uint64) bool {
+	return checkpoints.Has(t.ID) && (level < since.CorrectedParts || bytes.Equal(t.ReadBody(), x.Task.Body))
+}
+
+// NeededByLoop refuses the removal of a failed task for which a loop waits.
+func (l *Store) NeededByLoop(t *record.Task, level uint64) record.Result {
+	const text = `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`
+	switch {
+	case l.StandsForMessage(t):
+	case level < since.SkippedMessages, t.IsPart(), l.IsSpoilt(t) && level >= since.DefaultStretches:
+		return record.Refuse(record.Conflict, text, t.Link().ID, t.ID)
+	case l.IsSpoilt(t):
+		return record.Refuse(record.Conflict, text+"; to lose only this message, first resume the loop without --store-every", t.Link().ID, t.ID)
+	}
+	return record.Refuse(record.Conflict, text+`; to lose this message for good and continue, remove it by its ID with --force`, t.Link().ID, t.ID)
+}
+
+// UncountFailure lets a loop continue without a finished task that is being removed.
+func (l *Store) UncountFailure(t *record.Task, now int64) {
+	if t.StallsLoop() {
+		l.Of(t).Failed--
+		l.StepEvent(t, now)
+	}
+}

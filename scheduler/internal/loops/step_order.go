@@ -1,0 +1,388 @@
+package loops
+
+import (
+	"cmp"
+	"slices"
+
+	"farm/internal/work/source"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/heap"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// LoopGate is the key in Step.Held for all messages of a loop. A plain step uses positions.
+const LoopGate = -1
+
+type HeldMessage struct{ Task *record.Task }
+
+func (m HeldMessage) Before(o HeldMessage) bool {
+	a, b := m.Task.Link(), o.Task.Link()
+	if !a.InLoop {
+		return a.Sent < b.Sent
+	}
+	return cmp.Or(cmp.Compare(a.Wave, b.Wave), cmp.Compare(a.Sender, b.Sender), cmp.Compare(a.Parent, b.Parent), cmp.Compare(a.Sent, b.Sent)) < 0
+}
+
+func (m HeldMessage) Position() *heap.Position { return &m.Task.Link().HeldIndex }
+
+// KeepOrderOfSending puts a new message of a loop behind the earlier ones of its wave on its route. Its
+// place would be ahead of them only if their senders have passed its own, which has waited in farm.Wait, or
+// if they are the replies to requests that have expired while its sender was ahead of them in the line.
+// Below the level OrderedMessages, the routes are empty.
+func (f *Latecomers) KeepOrderOfSending(t *record.Task, steps *Store) {
+	k := t.Link()
+	for _, earlier := range slices.Backward(f.OfLoops[t.Route()]) {
+		if steps.Of(earlier) != steps.Of(t) {
+			continue
+		}
+		last := earlier.Link()
+		if last.Wave == k.Wave && (HeldMessage{t}).Before(HeldMessage{earlier}) {
+			k.Sender, k.Parent = last.Sender, last.Parent
+		}
+		return
+	}
+}
+
+func (x *Step) GateOf(t *record.Task) int {
+	if x.IsLoop() {
+		return LoopGate
+	}
+	return x.Positions[t.Namespace]
+}
+
+// FirstHeld returns the next message at a gate, or nil.
+func (x *Step) FirstHeld(gate int) *record.Task {
+	if h := x.Held[gate]; h != nil {
+		return (*h)[0].Task
+	}
+	return nil
+}
+
+// CountWithheld adds a withheld message to the number of its receiver (by is 1), or subtracts it (-1).
+func (l *Store) CountWithheld(t *record.Task, by int) {
+	if !t.Link().InLoop || t.Namespace == "" {
+		return
+	}
+	if l.WithheldFor == nil {
+		l.WithheldFor = map[string]int{}
+	}
+	record.AddToCount(l.WithheldFor, t.Namespace, by)
+}
+
+// LeaveGate takes a withheld message from its gate.
+func (f *Latecomers) LeaveGate(t *record.Task, steps *Store) {
+	x := steps.Of(t)
+	gate := x.GateOf(t)
+	heap.Remove(x.Held[gate], HeldMessage{t})
+	steps.CountWithheld(t, -1)
+	if len(*x.Held[gate]) == 0 {
+		delete(x.Held, gate)
+		f.closeGate(t.Namespace, x)
+	}
+	if !x.IsLoop() {
+		removeSorted(f.OfSteps, t.Route(), t, compareOrders)
+		f.MarkChanged(t.Namespace)
+	}
+	t.Link().Phase = record.Admitted
+	x.Admitted++
+}
+
+// closeGate records that a step withholds no more messages to a namespace.
+func (f *Latecomers) closeGate(name string, x *Step) {
+	f.Gates[name] = slices.DeleteFunc(f.Gates[name], func(y *Step) bool { return y == x })
+	if len(f.Gates[name]) == 0 {
+		delete(f.Gates, name)
+	}
+}
+
+// LivePart returns the live task with the ID of a plain step's part, or nil.
+//
+// Code can choose the ID of a subtask, so a message can have that of a part which has expired or was
+// never submitted. Only the events of real parts open a gate. Below the level GenuineParts, messages
+// that waited for such a namesake could therefore wait for ever.
+func (x *Step) LivePart(position int, tasks active.TaskTable, level uint64) *record.Task {
+	t := tasks.ByID[x.PartID(0, position)]
+	if level >= since.GenuineParts && !t.IsPart() {
+		return nil
+	}
+	return t
+}
+
+// WakeWithholding lets each plain step that withholds messages check its gates in the next entry.
+func (l *Store) WakeWithholding(now int64) {
+	var ids []string
+	for id, x := range l.Open { // sorted below
+		if !x.IsLoop() && len(x.Held) > 0 {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		l.SetWake(l.Open[id], max(now, 1))
+		l.Touch(l.Open[id])
+	}
+}
+
+// PartAdmits reports whether a message of a plain step can enter the line of a namespace of the group.
+func (x *Step) PartAdmits(position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
+	part := x.LivePart(position, tasks, level)
+	if part.Link() == nil || part.IsOfOtherStep(x.ID) {
+		return x.Sealed || x.Members[position]&partExpected == 0
+	}
+	n := namespaces.Get(part.Home()) // nil for a transaction, which can leave its lines
+	return part.Blocked() || (n != nil && n.Has(part))
+}
+
+// GateIsOpen is PartAdmits, but the messages of a named step also wait for the end of a part that is in
+// the line. That part can still fail, and the messages behind it would then run without it.
+func (l *Store) GateIsOpen(x *Step, position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
+	if !x.PartAdmits(position, tasks, namespaces, level) {
+		return false
+	}
+	if !l.HoldsBackMessages(x) {
+		return true
+	}
+	part := x.LivePart(position, tasks, level)
+	return part.Link() == nil || part.IsOfOtherStep(x.ID) || part.Blocked()
+}
+
+// HoldsBackMessages reports whether a plain step is part of a script, which must give the same result after any interruption.
+func (l *Store) HoldsBackMessages(x *Step) bool {
+	return l.Adoption.HasBegun() && record.IsChosen(x.ID)
+}
+
+// MissesPart reports whether a message to a member must not run, because the part there has failed, was cancelled
+// or has not come. A withheld message would block its namespace for ever. So it fails, and the next command of
+// the step revives it. A request or a reply cannot fail without an effect, so it runs.
+func (l *Store) MissesPart(x *Step, t *record.Task, tasks active.TaskTable) bool {
+	position := x.Positions[t.Namespace]
+	if x.Members[position]&PartSucceeded != 0 || t.Source() != source.Message || !l.HoldsBackMessages(x) {
+		return false
+	}
+	part := tasks.Find(x.PartID(0, position))
+	return part == nil || part.State == record.Failed || part.State == record.Cancelled
+}
+
+// Seal ends the wait for parts that the client has not submitted.
+func (x *Step) Seal() {
+	x.Sealed = true
+	x.CheckAllGates()
+}
+
+func (x *Step) CheckAllGates() {
+	for gate := range x.Held { // sorted below
+		x.Gates = append(x.Gates, gate)
+	}
+	slices.Sort(x.Gates)
+}
+
+// maxUrgentParts is the number of live parts up to which a step with withheld messages can add
+// parts to a full account of memory.
+const maxUrgentParts = 64
+
+// NeedsPart reports whether only further parts can free the memory that a step's messages take.
+func (l *Store) NeedsPart(id string) bool {
+	x := l.Open[id]
+	return x != nil && len(x.Held) > 0 && x.Parts < maxUrgentParts
+}
+
+// DescribeWithheld returns the text of WaitsFor for a withheld message.
+func (l *Store) DescribeWithheld(t *record.Task) string {
+	switch x := l.Of(t); {
+	case x.NeedsRepair():
+		return "the repair of loop " + x.ID
+	case x.IsLoop():
+		return "the earlier tasks of its round in loop " + x.ID
+	default:
+		return "the cell of step " + x.ID + " in its namespace"
+	}
+}
+
+// A step withholds messages outside all lines (scheduler/step_order.go), so later tasks could pass them. From
+// the level OrderedMessages on, such a task becomes a latecomer: it also waits outside the lines,
+// until the messages that it must not pass have entered theirs.
+//
+// Suppose that a sends the price 100 to b, and the step withholds it until b's part has come. Then a
+// sends 200, in another step or in none. That message follows, or b would end with the older price.
+// A client then submits a cell that reads the price. It follows too, because without the withholding
+// it would have run behind both messages. So a task that would enter a line follows:
+//
+//   - an earlier withheld message on its route, that is, with the same sender and receiver;
+//   - an earlier withheld message that is due: only the next portion, or the end of the receiver's
+//     part, keeps it out of that line;
+//   - an earlier latecomer for that line.
+//
+// A part takes the place of the first message that waits for it. So it is ahead of all latecomers of
+// that message, and no cycle can form.
+//
+// Other work in the group of a running loop waits here too, see steering.go.
+//
+// A loop can withhold a message for hours, and after a failure until its repair, which may need the
+// receiver. So the later messages on that route wait aside, where they delay no other task.
+
+// Latecomers has the latecomers and the messages that they can wait for. All of it follows from the
+// records of the tasks.
+type Latecomers struct {
+	ByLine map[string][]*record.Task // by their place; without those that wait aside
+	Gates  map[string][]*Step        // the plain steps that withhold messages to a namespace
+
+	OfSteps routeList // the withheld messages of plain steps
+	OfLoops routeList // the messages with Sending.InWave, and the latecomers that wait aside for them
+
+	Changed []string // lines whose first latecomer may have its turn; empty between commands
+}
+
+func NewLatecomers() Latecomers {
+	return Latecomers{ByLine: map[string][]*record.Task{}, Gates: map[string][]*Step{}, OfSteps: routeList{}, OfLoops: routeList{}}
+}
+
+// routeList has tasks by their route, and then by their Order.
+type routeList map[record.Route][]*record.Task
+
+func compareOrders(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) }
+
+func (l routeList) Add(t *record.Task) {
+	if r := t.Route(); r.From != "" {
+		insertSorted(l, r, t, compareOrders)
+	}
+}
+
+// HasEarlier reports whether an earlier task has the route of t.
+func (l routeList) HasEarlier(t *record.Task) bool {
+	list := l[t.Route()]
+	return len(list) > 0 && list[0].Order < t.Order
+}
+
+// insertSorted adds a task to one of the sorted lists, unless it is there.
+func insertSorted[K comparable](lists map[K][]*record.Task, key K, t *record.Task, order func(a, b *record.Task) int) {
+	if at, found := slices.BinarySearchFunc(lists[key], t, order); !found {
+		lists[key] = slices.Insert(lists[key], at, t)
+	}
+}
+
+// removeSorted removes a task from one of the sorted lists, if it is there.
+func removeSorted[K comparable](lists map[K][]*record.Task, key K, t *record.Task, order func(a, b *record.Task) int) {
+	list := lists[key]
+	switch at, found := slices.BinarySearchFunc(list, t, order); {
+	case !found:
+	case len(list) == 1:
+		delete(lists, key)
+	case at == 0: // most tasks leave at the front
+		list[0] = nil
+		lists[key] = list[1:]
+	default:
+		lists[key] = slices.Delete(list, at, at+1)
+	}
+}
+
+func comparePlaces(a, b *record.Task) int {
+	return cmp.Or(cmp.Compare(a.Sending().Place, b.Sending().Place), compareOrders(a, b))
+}
+
+// IsIdle reports whether no task could have to follow.
+func (f *Latecomers) IsIdle() bool { return len(f.ByLine)+len(f.Gates)+len(f.OfLoops) == 0 }
+
+// WaitsAside reports whether a task is behind the message of a loop. Loops order their own messages.
+func (f *Latecomers) WaitsAside(t *record.Task) bool {
+	return !t.Sending().OfLoop && f.OfLoops.HasEarlier(t)
+}
+
+// ReceiversAside is true for the namespaces for which a latecomer waits aside.
+func (f *Latecomers) ReceiversAside() map[string]bool {
+	names := map[string]bool{}
+	for r, list := range f.OfLoops { // only maxima
+		names[r.To] = names[r.To] || slices.ContainsFunc(list, f.WaitsAside)
+	}
+	return names
+}
+
+// MarkChanged lets the first latecomer for a line ask for its turn before the command ends.
+func (f *Latecomers) MarkChanged(name string) {
+	if len(f.ByLine[name]) > 0 {
+		f.Changed = append(f.Changed, name)
+	}
+}
+
+// Add lists a task that has its place.
+func (f *Latecomers) Add(t *record.Task) {
+	isAside := f.WaitsAside(t)
+	if isAside || t.Sending().InWave {
+		f.OfLoops.Add(t)
+	}
+	if isAside {
+		return
+	}
+	for _, name := range t.OrderedLines() {
+		insertSorted(f.ByLine, name, t, comparePlaces)
+	}
+}
+
+// Remove takes the place from a latecomer.
+func (f *Latecomers) Remove(t *record.Task) {
+	for _, name := range t.OrderedLines() {
+		removeSorted(f.ByLine, name, t, comparePlaces)
+		f.MarkChanged(name)
+	}
+	t.Options.Sending.Place = 0
+}
+
+// LeaveRoute removes a task from OfLoops, if it is there. The latecomers that have waited aside only
+// for that task then join the others.
+func (f *Latecomers) LeaveRoute(t *record.Task) {
+	r := t.Route()
+	removeSorted(f.OfLoops, r, t, compareOrders)
+	for len(f.OfLoops[r]) > 0 && !f.OfLoops[r][0].Sending().InWave {
+		next := f.OfLoops[r][0]
+		removeSorted(f.OfLoops, r, next, compareOrders)
+		f.Add(next)
+		f.MarkChanged(r.To)
+	}
+}
+
+// HasEarlierIn reports whether a task with the given place must follow a latecomer for a line.
+func (f *Latecomers) HasEarlierIn(name string, t *record.Task, place uint64, steps *Store) bool {
+	for _, earlier := range f.ByLine[name] {
+		if earlier.Sending().Place >= place {
+			break
+		}
+		if !steps.mayPass(t, earlier) {
+			return true
+		}
+	}
+	return false
+}
+
+// PlaceOf returns the place that a task which is not withheld would have among the latecomers.
+func (l *Store) PlaceOf(t *record.Task) uint64 {
+	if x := l.Of(t); x != nil && t.IsPart() && !x.IsLoop() {
+		if first := x.FirstHeld(x.GateOf(t)); first != nil {
+			return min(first.Link().Sent, t.Order)
+		}
+	}
+	return t.Order
+}
+
+// CountLatePart adds by to Step.lateParts if a latecomer is the part of a plain step.
+func (l *Store) CountLatePart(t *record.Task, by int) {
+	if t.IsPart() && !t.Link().InLoop {
+		l.Of(t).lateParts += by
+	}
+}
+
+// DescribeLatecomer returns the text of WaitsFor for a latecomer.
+func (f *Latecomers) DescribeLatecomer(t *record.Task, steps *Store) string {
+	if x := steps.StretchBefore(t); x != nil {
+		return "loop " + x.ID + ", which stores its variables after the present round"
+	}
+	if x := steps.RoundBefore(t); x != nil {
+		return "the end of the present round of loop " + x.ID
+	}
+	for _, l := range []routeList{f.OfSteps, f.OfLoops} {
+		if l.HasEarlier(t) {
+			return "the earlier message " + l[t.Route()][0].ID + " of its sender"
+		}
+	}
+	return "earlier messages that a step withholds from its namespace"
+}

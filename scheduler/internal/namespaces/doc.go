@@ -1,0 +1,2 @@
+// Package namespaces keeps the namespaces with their items and history.
+package namespaces

@@ -1,0 +1,186 @@
+package namespaces
+
+import (
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/scheduler/record"
+)
+
+func decodeTrail(b []byte) (*record.Trail, error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return nil, &record.VersionError{What: "record of a namespace's steps", Got: v, Want: record.RecordVersion}
+	}
+	l := &record.Trail{Namespace: r.String(), Since: r.Uint()}
+	for range r.Count() {
+		l.Steps = append(l.Steps, record.TrailStep{Serial: r.Uint(), Base: r.Uint(), InChunks: r.Uint(), Complete: r.Bool()})
+	}
+	if len(r.Rest()) > 0 {
+		for i := range l.Steps {
+			l.Steps[i].IsRepair = r.Bool()
+		}
+	}
+	return l, r.Done()
+}
+
+func (d *Store) PutTrail(n *record.Namespace, l *record.Trail) {
+	b := wire.AppendUint(wire.AppendString([]byte{record.RecordVersion}, n.Name), l.Since)
+	b = wire.AppendUint(b, uint64(len(l.Steps)))
+	for _, x := range l.Steps {
+		b = wire.AppendUint(wire.AppendUint(b, x.Serial), x.Base)
+		b = wire.AppendBool(wire.AppendUint(b, x.InChunks), x.Complete)
+	}
+	if slices.ContainsFunc(l.Steps, func(x record.TrailStep) bool { return x.IsRepair }) {
+		for _, x := range l.Steps {
+			b = wire.AppendBool(b, x.IsRepair)
+		}
+	}
+	d.Rec.Put(record.TrailPrefix+n.Name, b)
+	n.HasTrail = true
+}
+
+func (d *Store) LoadTrail(b []byte) error {
+	l, err := decodeTrail(b)
+	if err != nil {
+		return err
+	}
+	n := d.Get(l.Namespace)
+	if n == nil {
+		return wire.ErrCorrupt
+	}
+	n.HasTrail = true
+	return nil
+}
+
+// TrailOf returns a copy of the trail, which is empty if there is no record. It panics if that is damaged.
+func (d *Store) TrailOf(n *record.Namespace) *record.Trail {
+	if !n.HasTrail {
+		return &record.Trail{Namespace: n.Name}
+	}
+	l, err := decodeTrail(d.Rec.Get(record.TrailPrefix + n.Name))
+	if err != nil {
+		panic("scheduler: trail record: " + err.Error())
+	}
+	return l
+}
+
+// CutTrail removes a range of steps with their saved items. The caller stores the trail.
+func (d *Store) CutTrail(l *record.Trail, from, to int) {
+	for _, x := range l.Steps[from:to] {
+		if x.InChunks > 0 {
+			d.unpinPrevious(MustUndo(d.Rec.Get(l.SavedKey(x.Serial))))
+		}
+		d.Rec.Delete(l.SavedKey(x.Serial))
+	}
+	l.Steps = slices.Delete(l.Steps, from, to)
+}
+
+func (d *Store) RemoveTrail(n *record.Namespace) {
+	if !n.HasTrail {
+		return
+	}
+	l := d.TrailOf(n)
+	d.CutTrail(l, 0, len(l.Steps))
+	d.Rec.Delete(record.TrailPrefix + n.Name)
+	n.HasTrail = false
+}
+
+// OnlyImports reports whether a delta only adds imports, as `import "fmt"; fmt.Println(x)` does.
+// Such a look is no work. It joins the newest step, and is undone with it.
+func (d *Store) OnlyImports(n *record.Namespace, c *record.Delta) bool {
+	isWork := func(it record.Item) bool { return !strings.HasPrefix(it.Key, "i/") && it.Key != "h/engine" }
+	return len(c.Delete) == 0 && !slices.ContainsFunc(c.Put, isWork) && d.newItems(n, c) == uint64(len(c.Put))
+}
+
+// SaveItems saves those items of a delta that the newest step has not changed yet, and stores the trail.
+func (d *Store) SaveItems(l *record.Trail, n *record.Namespace, c *record.Delta) {
+	if !l.Newest().Complete {
+		return
+	}
+	saved := d.SavedItems(l, len(l.Steps)-1)
+	if added := d.unsavedItems(n, c, saved); len(added) > 0 {
+		d.AddSaved(l, n, saved, added)
+	}
+}
+
+// SavedItems returns the items of an entry, sorted by key.
+func (d *Store) SavedItems(l *record.Trail, at int) []record.Item {
+	if b := d.Rec.Get(l.SavedKey(l.Steps[at].Serial)); b != nil {
+		return MustUndo(b).Previous
+	}
+	return nil
+}
+
+// ContentBefore returns the items that the entries from an index on have changed, as they were before.
+func (d *Store) ContentBefore(l *record.Trail, from int) map[string]record.Item {
+	items := map[string]record.Item{}
+	for at := len(l.Steps) - 1; at >= from; at-- {
+		for _, it := range d.SavedItems(l, at) {
+			items[it.Key] = it
+		}
+	}
+	return items
+}
+
+// AddSaved adds items to the saved ones of the newest step, and stores the trail.
+func (d *Store) AddSaved(l *record.Trail, n *record.Namespace, saved, added []record.Item) {
+	step := l.Newest()
+	u := &Undo{Complete: step.Base > 0 && !d.SkipsUndo}
+	all := record.Delta{Put: slices.Concat(saved, added)}
+	all.Sort()
+	for _, it := range all.Put {
+		u.AddPrevious(it)
+	}
+	step.Complete, step.InChunks = u.Complete, u.previousInChunks
+	if u.Complete {
+		for _, it := range added {
+			d.chunks.Pin(it.Manifest)
+		}
+		d.Rec.Put(l.SavedKey(step.Serial), u.Record())
+		d.ChangedBytes += uint64(u.size)
+		l.Steps[len(l.Steps)-1] = step
+	} else {
+		d.CutTrail(l, 0, len(l.Steps))
+		l.Steps = append(l.Steps, step)
+	}
+	for l.IsTooLong() {
+		d.CutTrail(l, 0, 1)
+	}
+	d.PutTrail(n, l)
+}
+
+// ResavedBytes returns the size of the saved items that a delta may make SaveItems write again.
+func (d *Store) ResavedBytes(n *record.Namespace, c *record.Delta) uint64 {
+	if !n.HasTrail {
+		return 0
+	}
+	l := d.TrailOf(n)
+	b := d.Rec.Get(l.SavedKey(l.Newest().Serial))
+	if b == nil || len(d.unsavedItems(n, c, MustUndo(b).Previous)) == 0 {
+		return 0
+	}
+	return uint64(len(b))
+}
+
+// unsavedItems returns the present state of the items that a delta changes and a sorted list lacks.
+func (d *Store) unsavedItems(n *record.Namespace, c *record.Delta, saved []record.Item) (list []record.Item) {
+	add := func(key string) {
+		if record.HasItem(saved, key) {
+			return
+		}
+		it, _, there := d.Item(n.Name, key)
+		if !there {
+			it = record.Item{Key: key}
+		}
+		list = append(list, it)
+	}
+	for _, key := range c.Delete {
+		add(key)
+	}
+	for i := range c.Put {
+		add(c.Put[i].Key)
+	}
+	return list
+}

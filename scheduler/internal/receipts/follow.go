@@ -1,0 +1,403 @@
+package receipts
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/scheduler/internal/ledger"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+)
+
+// ledgerFor returns the ledger of a namespace, and creates it if necessary.
+func (b *Book) ledgerFor(n *record.Namespace) *ledger.Ledger {
+	if l := b.Of(n.Name); l != nil {
+		return l
+	}
+	return b.Create(n.Name, b.Namespaces.NamesOf(n), b.Counters.Order)
+}
+
+// Find returns the receipt with a key in a namespace, unless it has expired.
+func (b *Book) Find(namespace, key string) *ledger.Receipt {
+	if r := b.Of(namespace).Find(key); r != nil && !b.hasExpired(r) {
+		return r
+	}
+	return nil
+}
+
+func (b *Book) hasExpired(r *ledger.Receipt) bool {
+	return r.Until != 0 && r.Until <= b.Counters.Clock
+}
+
+// findOrFree is find for work that takes effect. It removes an expired receipt, so that a new one can have its key.
+func (b *Book) findOrFree(namespace, key string) *ledger.Receipt {
+	l := b.Of(namespace)
+	r := l.Find(key)
+	if r != nil && b.hasExpired(r) {
+		l.Remove(r)
+		return nil
+	}
+	return r
+}
+
+// begin prepares a receipt, after findOrFree has found none. It returns nil if the work is no setup,
+// and the farm has no memory for its ledger.
+func (b *Book) begin(n *record.Namespace, r *ledger.Receipt, w ledger.Work, version uint64) *ledger.Receipt {
+	isSetup := w.Lasts || (len(w.Defines) > 0 && !w.IsSet)
+	if b.Of(n.Name) == nil && !isSetup && b.lacksMemory() {
+		return nil
+	}
+	l := b.ledgerFor(n)
+	r.At, w.Names = b.Counters.Clock, func() []string { return b.Namespaces.NamesOf(n) }
+	l.Begin(r, &w, version)
+	return r
+}
+
+// beginOwn is begin for a namespace in the group of a task's command. The task is a client's, a part, or a message of a step.
+func (b *Book) beginOwn(n *record.Namespace, t *record.Task, key string, version uint64) *ledger.Receipt {
+	r, x := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order}, b.Steps.Of(t)
+	var w ledger.Work
+	switch {
+	case x != nil && x.IsLoop():
+		r.Kind, r.Order, r.Request = ledger.Loop, x.Serial, requestOf(x.ID, x.Task.Body, x.Task.Options)
+		r.Rounds = x.RoundsAt(x.Positions[n.Name])
+		w = record.LedgerWork(x.Task.Body, record.CallsMethod(n.Name, "", x.Task.Options), "")
+	case t.Parent == "":
+		w = t.LedgerWork()
+		if keep := t.Timing().Keep; keep != 0 {
+			r.Until = b.Counters.Clock + keep
+		}
+	case x.Members[x.Positions[n.Name]]&loops.PartSucceeded != 0: // the namespace had no items then
+		r.HasRun = true
+		if part := b.Tasks.Find(x.PartID(0, x.Positions[n.Name])); part != nil {
+			r.Request, r.Result = requestOf(part.ID, part.ReadBody(), part.Options), record.ResultOf(part)
+		}
+	}
+	if x != nil {
+		w.Lasts = true
+		x.Members[x.Positions[n.Name]] |= loops.MemberReceipt
+		b.Steps.Touch(x)
+		if !x.IsSingle() && !x.IsLoop() {
+			r.Kind = ledger.Step
+		}
+	}
+	return b.begin(n, r, w, version)
+}
+
+// outsideReceipt returns the receipt for the work of a task outside the group of its command, or nil if
+// the namespace cannot have one. The objects of a deployment belong to a service, and not to a script.
+func (b *Book) outsideReceipt(n *record.Namespace, t *record.Task, key, home string) *ledger.Receipt {
+	author := ledger.Author(key, home)
+	if r := b.findOrFree(n.Name, author); r != nil {
+		return r
+	}
+	var r *ledger.Receipt
+	if b.Deployments.Of(n.Name) == nil && len(b.Reach(author)) < ledger.MaxReach {
+		r = &ledger.Receipt{Key: author, Kind: ledger.Outside, Order: t.Order, HasRun: true}
+		w := ledger.Work{Lasts: strings.HasSuffix(key, GroupMark)}
+		if x := b.Steps.Of(t); x != nil {
+			r.Order = x.Serial
+		} else if origin := b.Tasks.Find(t.Origin()); origin != nil {
+			r.Order = origin.Order
+		}
+		if own := b.Find(home, key); own != nil {
+			r.Until = own.Until
+		}
+		w.IsUnordered = b.overlaps(b.Of(n.Name).Newest(), r)
+		r = b.begin(n, r, w, n.Version+1)
+	}
+	if r == nil {
+		b.markEscape(key)
+		return nil
+	}
+	b.Extend(author, n.Name)
+	b.Of(n.Name).Put(r)
+	return r
+}
+
+// overlaps reports whether the command of a new receipt has begun before that of the newest one, which can
+// be nil, or whether that one still runs in other namespaces. A replay could then ask for them in any order.
+func (b *Book) overlaps(newest, r *ledger.Receipt) bool {
+	if newest == nil {
+		return false
+	}
+	key, _ := ledger.SplitAuthor(newest.Key)
+	stillRuns := newest.Kind == ledger.Outside && b.Steps.Open[strings.TrimSuffix(key, GroupMark)] != nil
+	return newest.Order > r.Order || stillRuns
+}
+
+// FollowChange precedes each change of a namespace. Restores and forks have rules of their own.
+func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta) {
+	if !b.IsOn() || t.Kind == record.Restore || t.Kind == record.Fork {
+		return
+	}
+	key, home := b.authorOf(t)
+	var r *ledger.Receipt
+	x, version := b.Steps.Of(t), n.Version+1
+	isOwnTask := t.Parent == "" && t.Namespace == n.Name
+	isNew := false
+	if key != "" {
+		r = b.findOrFree(n.Name, key)
+	}
+	switch {
+	case key == "", r != nil:
+	case isOwnTask, x != nil && x.Has(n.Name):
+		r, isNew = b.beginOwn(n, t, key, version), true
+	default:
+		r = b.outsideReceipt(n, t, key, home)
+	}
+	l := b.Of(n.Name)
+	if l == nil {
+		return
+	}
+	if r == nil {
+		l.ApplyOther(t.ID, b.Namespaces.ChangesOf(n, c), version)
+		return
+	}
+	mustPut := l.Apply(r, b.Namespaces.ChangesOf(n, c), version) || isNew
+	if !isOwnTask && !r.Received {
+		r.Received, mustPut = true, true
+	}
+	switch {
+	case isOwnTask && r.Kind != ledger.Loop: // followSuccess stores it, with its result
+		b.endingOf(t).receipt = r
+	case mustPut:
+		l.Put(r)
+		l.Trim(b.lacksMemory())
+	}
+}
+
+// FollowSuccess completes the receipt of a task that has just succeeded, before the farm stores that task.
+func (b *Book) FollowSuccess(t *record.Task) {
+	if !b.IsOn() || t.Namespace == "" || t.IsVoid() {
+		return
+	}
+	if t.Parent != "" {
+		b.followFilesOfMessage(t)
+		return
+	}
+	end := *b.endingOf(t)
+	b.ending = endingTask{}
+	n, x := b.Namespaces.Get(t.Namespace), b.Steps.Of(t)
+	if n == nil || !n.Exists() || end.removes {
+		return
+	}
+	if x != nil && x.IsLoop() {
+		b.followRound(n, t, x)
+		return
+	}
+	key, _ := b.authorOf(t)
+	if key == "" {
+		if l := b.Of(n.Name); l != nil && t.Job == "" {
+			l.DefineOther(t.LedgerWork().Cell)
+		}
+		return
+	}
+	r := end.receipt
+	if r == nil {
+		r = b.findOrFree(n.Name, key)
+	}
+	if r == nil {
+		r = b.beginOwn(n, t, key, n.Version)
+	}
+	if r == nil {
+		return
+	}
+	r.HasRun, r.At, r.Sent = true, b.Counters.Clock, end.hasSent || record.ActsOutside(t.Needs())
+	r.Request, r.Result = requestOf(t.ID, t.ReadBody(), t.Options), record.ResultOf(t)
+	l := b.Of(n.Name)
+	l.Put(r)
+	l.Trim(b.lacksMemory())
+	t.Facts.HasReceipt = true
+	if record.ActsOutside(t.Needs()) {
+		b.markEscapeOf(t, key)
+	}
+}
+
+// followFilesOfMessage lets the files of a plain step's message count as those of its receiver's part.
+func (b *Book) followFilesOfMessage(t *record.Task) {
+	if t.OutputFiles() == nil {
+		return
+	}
+	x := b.Steps.Of(t)
+	if x == nil || x.IsLoop() {
+		return
+	}
+	if r := b.Find(t.Namespace, b.StepKey(x)); r != nil && !r.Result.HadFiles {
+		r.Result.HadFiles = true
+		b.Of(t.Namespace).Put(r)
+	}
+}
+
+// followRound gives a member of a loop its receipt, even if the rounds change nothing there.
+func (b *Book) followRound(n *record.Namespace, part *record.Task, x *loops.Step) {
+	if x.Members[x.Positions[n.Name]]&loops.MemberReceipt != 0 || x.Stretch.IsOpen() {
+		return
+	}
+	if key := b.StepKey(x); key != "" && b.findOrFree(n.Name, key) == nil {
+		r := b.beginOwn(n, part, key, n.Version)
+		b.Of(n.Name).Put(r)
+	}
+}
+
+// FollowSubtask lets a new subtask do the work of its parent's command.
+func (b *Book) FollowSubtask(t, parent *record.Task) {
+	if !b.IsOn() {
+		return
+	}
+	key, home := b.authorOf(parent)
+	if key == "" {
+		return
+	}
+	if x := b.Steps.Of(parent); x != nil {
+		x.Trace.HasSent = true
+	}
+	if parent.Parent == "" {
+		b.endingOf(parent).hasSent = true
+	}
+	if t.Link() == nil {
+		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Author: ledger.Author(key, home)})
+	}
+	if t.Namespace == "" || record.ActsOutside(t.Needs()) {
+		b.markEscapeOf(parent, key)
+	}
+}
+
+// markEscapeOf is markEscape for the command of a task that is still in memory.
+func (b *Book) markEscapeOf(t *record.Task, key string) {
+	if t.Parent != "" || t.Link() != nil {
+		b.markEscape(key)
+		return
+	}
+	t.SetEscaped()
+}
+
+// markEscape records that a command has had an effect that no namespace shows, such as a handler that sends
+// a mail. No removal then frees its ID, for as long as the farm keeps its step or task.
+func (b *Book) markEscape(key string) {
+	id := strings.TrimSuffix(key, GroupMark)
+	if x := b.Steps.Find(id); x != nil && b.StepKey(x) == key {
+		if !x.Trace.Escaped {
+			b.Steps.Reopen(x, b.Counters.Clock)
+			x.Trace.Escaped = true
+		}
+		return
+	}
+	t := b.Tasks.Find(key)
+	if t == nil || t.LedgerFacts().Escaped {
+		return
+	}
+	t.SetEscaped()
+	if t.State.Final() { // a live one is about to succeed
+		b.Rec.Put("t/"+t.ID, t.Append(nil))
+	}
+}
+
+// FollowOwnRemoval precedes the success of a method that removes its namespace. That is the work of its
+// command, which must not take the missing receipt for a loss.
+func (b *Book) FollowOwnRemoval(t *record.Task) {
+	if !b.IsOn() {
+		return
+	}
+	b.endingOf(t).removes = true
+	if x := b.Steps.Of(t); x != nil && x.Has(t.Namespace) {
+		x.Members[x.Positions[t.Namespace]] &^= loops.MemberReceipt
+	}
+	if key, home := b.authorOf(t); key != "" {
+		author := ledger.Author(key, home)
+		b.SetReach(author, slices.DeleteFunc(b.Reach(author), func(name string) bool { return name == t.Namespace }))
+	}
+}
+
+// FollowReplacement precedes the change of a task of the kind Restore or Fork.
+func (b *Book) FollowReplacement(n *record.Namespace, t *record.Task, c *record.Delta, level uint64) {
+	l := b.Of(n.Name)
+	switch undone := t.UndoneStep(level); {
+	case t.Kind == record.Fork:
+		if exported := b.Export(wire.NewReader(t.Body).String()); exported != nil {
+			b.mustImport(n.Name, exported)
+		}
+	case t.Kind != record.Restore || l == nil:
+	case undone != "":
+		b.followUndo(n, t, b.Steps.Find(undone), c)
+	case !c.Empty():
+		l.Restore(t.ID, wire.NewReader(t.Body).Uint(), b.Namespaces.ChangesOf(n, c), n.Version+1)
+	}
+}
+
+// followUndo follows the task that takes back a step in one namespace.
+func (b *Book) followUndo(n *record.Namespace, t *record.Task, x *loops.Step, c *record.Delta) {
+	l, changes := b.Of(n.Name), b.Namespaces.ChangesOf(n, c)
+	if r := l.Find(b.StepKey(x)); r != nil {
+		l.Undo(r, changes, n.Version+1)
+		return
+	}
+	l.UndoOther(t.ID, changes, n.Version+1)
+}
+
+// BeginUndo removes the receipts of a step from the members that its undo will not restore.
+func (b *Book) BeginUndo(x *loops.Step) {
+	key := b.StepKey(x)
+	for position, name := range x.Group {
+		if r := b.Of(name).Find(key); r != nil && x.Members[position]&loops.MemberChanged == 0 {
+			b.Of(name).Remove(r)
+		}
+	}
+}
+
+// Export returns the receipts of a namespace for a copy, or nil if it has none.
+func (b *Book) Export(namespace string) []byte {
+	l := b.Of(namespace)
+	if l == nil {
+		return nil
+	}
+	return l.Export(b.Namespaces.GetOrEmpty(namespace).Version, b.UpdateRounds)
+}
+
+// UpdateRounds gives the copy of a receipt the figures of its open loop.
+func (b *Book) UpdateRounds(r *ledger.Receipt) {
+	if x := b.Steps.Open[strings.TrimSuffix(r.Key, GroupMark)]; r.Kind == ledger.Loop && x != nil && x.Serial == r.Order {
+		r.Rounds = x.RoundsAt(int(r.Rounds.Place))
+		r.Rounds.IsTorn = r.Rounds.IsTorn && !x.ShowsWholeRounds()
+	}
+}
+
+func (b *Book) mustImport(namespace string, exported []byte) {
+	c, err := ledger.DecodeCopy(exported)
+	if err != nil {
+		panic("scheduler: copy of a ledger: " + err.Error())
+	}
+	b.Import(namespace, c, func(string) bool { return false })
+	b.Namespaces.ChangedBytes += uint64(len(exported))
+}
+
+// SaveRounds writes the figures and the last results of a loop to its receipts, before its record leaves the memory.
+func (b *Book) SaveRounds(x *loops.Step) {
+	key := b.StepKey(x)
+	if !x.IsLoop() || key == "" || x.Undone {
+		return
+	}
+	request := requestOf(x.ID, x.Task.Body, x.Task.Options)
+	for position, name := range x.Group {
+		l := b.Of(name)
+		r := l.Find(key)
+		if r == nil || r.Order != x.Serial {
+			continue
+		}
+		rounds := x.RoundsAt(position)
+		if rounds.Done == 0 && !rounds.IsTorn { // the loop has had no effect
+			l.Remove(r)
+			continue
+		}
+		if rounds != r.Rounds || !r.HasRun {
+			r.At, r.Result = x.Active, ledger.Result{IsLarge: true} // unless its last part shows otherwise
+			if part := b.Tasks.Find(x.PartID(x.Done, position)); part != nil {
+				r.At, r.Result = cmp.Or(part.Revival().RanAt, part.Finished), record.ResultOf(part)
+			}
+		}
+		r.Rounds, r.Request, r.HasRun, r.Sent = rounds, request, x.HasSucceeded(), r.Sent || x.Trace.HasSent
+		l.Put(r)
+	}
+}

@@ -1,0 +1,518 @@
+package receipts
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"farm/internal/work/group"
+	"farm/scheduler/internal/ledger"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+)
+
+// The record of a step or loop is only a cache of its receipts. Its command meets one of these cases:
+//
+//	the receipts                                  the command
+//	exist, and the namespaces fit them            skips the step, or returns to the loop; it gets a new record if necessary
+//	exist, but the namespaces do not fit          is refused
+//	are gone, with all effects                    runs again, in place of the old record
+//	are gone, but an effect remains elsewhere     is refused
+//
+// OpenStep.Resume accepts the present state in place of a refusal. A step in one namespace is never
+// refused, because it counts as a single task.
+
+// Replay is the command of a named step or loop, with the receipts that it finds.
+type Replay struct {
+	*Book
+	C        *record.OpenStep
+	X        *loops.Step       // the record with its ID, or nil
+	original *loops.Step       // x, if the receipts are in copies of its namespaces
+	Key      string            // of its receipts
+	Receipts []*ledger.Receipt // by position in the command's group; nil where it has none
+	found    int               // their number
+	lost     []string          // members from which its receipt is gone
+}
+
+// ReplayOf returns nil for a command that has no receipts.
+func (b *Book) ReplayOf(c *record.OpenStep) *Replay {
+	asked := &loops.Step{ID: c.ID, Group: c.Group, StepProgress: loops.StepProgress{Rounds: c.Rounds}}
+	p := &Replay{Book: b, C: c, X: b.Steps.Find(c.ID), Key: b.StepKey(asked), Receipts: make([]*ledger.Receipt, len(c.Group))}
+	if p.Key == "" {
+		return nil
+	}
+	if p.X != nil {
+		p.Key = cmp.Or(b.StepKey(p.X), p.Key)
+	}
+	p.FindReceipts()
+	if p.found == 0 && p.X == nil && c.Rounds == 0 { // it may have begun in one namespace
+		p.Key = c.ID
+		p.FindReceipts()
+		isOfTask := func(r *ledger.Receipt) bool { return r == nil || r.Kind == ledger.Single }
+		if p.found == 0 || (!c.Watched && !c.Resume && !slices.ContainsFunc(p.Receipts, not(isOfTask))) {
+			p.Key, p.found = c.ID+GroupMark, 0
+			clear(p.Receipts)
+		}
+	}
+	p.FindOriginal()
+	p.findLosses()
+	return p
+}
+
+func not[T any](f func(T) bool) func(T) bool { return func(x T) bool { return !f(x) } }
+
+func (p *Replay) FindReceipts() {
+	for position, name := range p.C.Group {
+		p.Receipts[position] = p.Find(name, p.Key)
+		if p.Receipts[position] != nil {
+			p.found++
+		}
+	}
+}
+
+// first returns one of the receipts, or nil.
+func (p *Replay) first() *ledger.Receipt { return cmp.Or(p.Receipts...) }
+
+func (p *Replay) isLoop() bool { return p.C.Rounds > 0 }
+
+// isSingle reports whether the command counts as a single task.
+func (p *Replay) isSingle() bool { return len(p.C.Group) == 1 && !p.isLoop() }
+
+// Group returns the namespaces in which the command has run before, as far as the farm knows.
+func (p *Replay) Group() []string {
+	if p.X != nil && !p.isInCopies() {
+		return p.X.Group
+	}
+	return p.C.Group
+}
+
+func (p *Replay) author() string { return ledger.Author(p.Key, p.Group()[0]) }
+
+// isInCopies reports whether the receipts stem from forks or imports, so that the record does not describe them.
+func (p *Replay) isInCopies() bool { return p.X != nil && p.X == p.original }
+
+func (p *Replay) FindOriginal() {
+	if p.X == nil || p.found == 0 {
+		return
+	}
+	isMember := make(map[string]bool, len(p.X.Group))
+	for _, name := range p.X.Group {
+		isMember[name] = true
+	}
+	for position, r := range p.Receipts {
+		isOfRecord := r != nil && isMember[p.C.Group[position]]
+		if isOfRecord && (!p.X.IsLoop() || p.X.Owns(r)) {
+			return
+		}
+	}
+	p.original = p.X
+}
+
+// findLosses sets Replay.lost. Without a record, only the other receipts tell that a member must have had one.
+func (p *Replay) findLosses() {
+	hasRecord := p.X != nil && !p.isInCopies()
+	wasWhole := p.found > 0 && p.first().Kind != ledger.Single // the group of a single task can grow
+	needsAll := !hasRecord && wasWhole && (p.isLoop() || p.hasMessages())
+	for position, name := range p.Group() {
+		r := p.Find(name, p.Key)
+		isGone := r == nil
+		if r != nil && r.Kind == ledger.Loop {
+			isGone = (hasRecord && !p.X.Owns(r)) || (!hasRecord && r.Rounds.Done != p.first().Rounds.Done)
+		}
+		hadReceipt := needsAll || (hasRecord && p.X.Members[position]&loops.MemberReceipt != 0)
+		if isGone && (hadReceipt || p.partWithReceipt(position) != nil) {
+			p.lost = append(p.lost, name)
+		}
+	}
+}
+
+// partWithReceipt returns the part of a plain step at a position of Replay.Group, if it has left a receipt.
+func (p *Replay) partWithReceipt(position int) *record.Task {
+	id := group.TaskID(p.C.ID, position)
+	switch {
+	case p.X != nil && p.X.IsLoop(), p.X == nil && p.isLoop():
+		return nil
+	case p.X != nil && !p.isInCopies():
+		id = p.X.PartID(0, position)
+	}
+	t := p.Tasks.Find(id)
+	isOwn := t != nil && t.Facts.HasReceipt && t.Namespace == p.Group()[position] && !t.IsOfOtherStep(p.C.ID)
+	if !isOwn || p.Find(t.Namespace, t.ID) != nil { // a step without a record has the receipts of single tasks
+		return nil
+	}
+	return t
+}
+
+// hasMessages reports whether the members may have changed each other, so that none can run again alone.
+func (p *Replay) hasMessages() bool {
+	hasMessage := func(r *ledger.Receipt) bool { return r != nil && (r.Sent || r.Received) }
+	return (p.X != nil && p.X.Trace.HasSent) || slices.ContainsFunc(p.Receipts, hasMessage)
+}
+
+// isGone reports whether the command has run before, and no member has its effect any more.
+func (p *Replay) isGone() bool {
+	isUndone := p.X != nil && p.X.Undone
+	return p.staying() == nil && (len(p.lost) > 0 || isUndone || (p.X == nil && len(p.Outliving(p.author())) > 0))
+}
+
+// staying returns the members that still have the effect.
+func (p *Replay) staying() []string {
+	lost := map[string]bool{}
+	for _, name := range p.lost {
+		lost[name] = true
+	}
+	var names []string
+	for _, name := range p.Group() {
+		if !lost[name] && p.Find(name, p.Key) != nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// canRunAgain reports whether the command can run again where its effect is gone, without a second effect anywhere.
+func (p *Replay) canRunAgain() bool {
+	record := p.X
+	if p.isInCopies() {
+		record = nil
+	}
+	isWhole := p.staying() == nil || (!p.isLoop() && !p.hasMessages())
+	return isWhole && !p.outlives(p.author(), record) && p.lackedTask() == ""
+}
+
+// lackedTask returns the author of a single task whose effect a member lacks, or "".
+func (p *Replay) lackedTask() string {
+	for _, name := range p.lost {
+		if l := p.Of(name); l != nil && l.Lacks != "" && !p.isSingle() {
+			return l.Lacks
+		}
+	}
+	return ""
+}
+
+// Prepare refuses the command, or brings the record into agreement with the receipts. p can be nil.
+func (p *Replay) Prepare(by string, at record.Moment) record.Result {
+	if p == nil || p.isWindingUp() {
+		return record.Result{Code: record.OK} // the usual rules refuse the latter
+	}
+	if r := p.workAllowed(); r.Code != record.OK {
+		return r
+	}
+	hasLoss := len(p.lost) > 0 || p.isGone()
+	runsAgain := hasLoss && p.canRunAgain() && !(p.C.Resume && p.X != nil && !p.X.Undone && p.isLoop())
+	if !p.C.Resume && !p.isSingle() {
+		if r := p.replayAllowed(hasLoss && !runsAgain); r.Code != record.OK {
+			return r
+		}
+	}
+	switch {
+	case p.isInCopies() && !p.recordYields():
+		return record.Result{Code: record.OK} // the usual rules name the conflict
+	case p.isInCopies(), runsAgain && p.staying() == nil:
+		if r := p.forgetRecord(at); r.Code != record.OK {
+			return r
+		}
+	case runsAgain:
+		p.forgetLostParts(at)
+	case hasLoss && p.X != nil && (p.C.Resume || !p.X.Undone):
+		p.acceptLosses(at)
+	case hasLoss && p.X == nil && p.C.Resume:
+		p.replaceLostReceipts()
+	}
+	if p.X == nil && p.found > 0 {
+		return p.restoreRecord(by, at)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// isWindingUp reports whether the record is being removed, or its undo has left an effect.
+func (p *Replay) isWindingUp() bool {
+	return p.X != nil && (p.X.Ending || (p.X.Undone && p.staying() != nil))
+}
+
+// workAllowed compares the command with receipts that have no record, and checks that new ones have room.
+func (p *Replay) workAllowed() record.Result {
+	for position, r := range p.Receipts {
+		name, id := p.C.Group[position], p.C.ID
+		switch {
+		case r == nil && p.Of(name).IsFull() && !p.isSingle():
+			return record.Refuse(record.Conflict, `namespace %s has no room for the receipts of further steps and loops: `+
+				`run %s without an ID, or go on in a new namespace`, name, id)
+		case r == nil, p.X != nil && !p.isInCopies():
+		case r.Kind == ledger.Loop && !p.isLoop():
+			return record.Refuse(record.Conflict, "step %s is a loop of %d rounds: add --rounds (Rounds), or use another ID for other work", id, r.Rounds.Done)
+		case r.Kind != ledger.Loop && p.isLoop():
+			return record.Refuse(record.Conflict, "step %s exists without rounds: use another ID for the loop", id)
+		case r.Kind != ledger.Loop:
+		case r.Rounds.Place != uint64(position) || r.Rounds.Members != uint64(len(p.C.Group)):
+			return record.Refuse(record.Conflict, "loop %s exists with other namespaces: name them as the loop did, and use another ID only for new work", id)
+		case !p.C.Resume && !r.Request.Equal(requestOf(id, p.C.Task.Body, p.C.Task.Options)):
+			return record.Refuse(record.Conflict, "loop %s exists with other code: only --resume (Resume) changes the code, after a failure or a stop", id)
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+// each calls fn for the receipts of the command, also those outside its group, until fn returns false.
+func (p *Replay) each(fn func(namespace string, l *ledger.Ledger, r *ledger.Receipt) bool) {
+	if p.found == 0 {
+		return
+	}
+	for position, r := range p.Receipts {
+		if name := p.C.Group[position]; r != nil && !fn(name, p.Of(name), r) {
+			return
+		}
+	}
+	for _, name := range p.Reach(p.author()) {
+		if r := p.Find(name, p.author()); r != nil && !fn(name, p.Of(name), r) {
+			return
+		}
+	}
+}
+
+// gainsRounds reports whether the command asks a loop for rounds that it has not run, and whether it had ended.
+func (p *Replay) gainsRounds() (gains, hadEnded bool) {
+	switch r := p.first(); {
+	case r == nil || r.Kind != ledger.Loop:
+		return false, false
+	case p.X != nil && !p.isInCopies():
+		return !p.X.Agreed && p.C.Rounds > p.X.Done, r.HasRun
+	default:
+		return !r.Rounds.Agreed && p.C.Rounds > r.Rounds.Done, r.HasRun
+	}
+}
+
+// recordYields reports whether the record can give its ID to the copies of its namespaces.
+func (p *Replay) recordYields() bool {
+	x := p.X
+	hasReceipts := slices.ContainsFunc(x.Group, func(name string) bool {
+		r := p.Find(name, p.Key)
+		return r != nil && (!x.IsLoop() || x.Owns(r))
+	})
+	if !hasReceipts {
+		return x.IsLoop() || x.Live == 0
+	}
+	j := p.Steps.Journals.OfStep(x)
+	return p.Steps.Open[x.ID] == nil && (j == nil || j.FileBytes == 0)
+}
+
+// forgetRecord removes the record and the tasks of the command's earlier run.
+func (p *Replay) forgetRecord(at record.Moment) record.Result {
+	x := p.X
+	if x != nil && x.IsLoop() && (x.Live > 0 || x.Failed > 0) {
+		r := record.Refuse(record.Conflict, `the namespaces of loop %s were removed: remove the loop too, with "farm task remove %[1]s"`, x.ID)
+		r.Leftover = true
+		return r
+	}
+	if !p.isInCopies() {
+		p.forgetLostParts(at)
+		p.SetReach(p.author(), nil)
+	}
+	p.X = nil
+	if x == nil {
+		return record.Result{Code: record.OK}
+	}
+	for _, t := range FailedInStep(p.Tasks, x, 0, record.MaxGroup) {
+		if !p.Retention.Needed(t.ID, at) && !p.Retention.KeptForReply(t) {
+			p.Retention.ForgetFinished(t, at)
+		}
+	}
+	p.Steps.Reopen(x, at.Now)
+	p.Gate.Release(x, at)
+	x.ReleaseCode(p.Retention.Blobs, at.Now)
+	p.Steps.Remove(x)
+	return record.Result{Code: record.OK}
+}
+
+// forgetLostParts lets the parts of a plain step run again where their receipts are gone.
+func (p *Replay) forgetLostParts(at record.Moment) {
+	isWhole := p.staying() == nil
+	for position, name := range p.Group() {
+		if !isWhole && p.Find(name, p.Key) != nil {
+			continue
+		}
+		t := p.partWithReceipt(position)
+		if isWhole && t == nil && p.X != nil && !p.X.IsLoop() { // it has succeeded in a namespace without items
+			t = p.Tasks.Find(p.X.PartID(0, position))
+			if t != nil && (t.State != record.Succeeded || t.Link() == nil) {
+				t = nil
+			}
+		}
+		if t != nil && !p.Retention.Needed(t.ID, at) {
+			p.Retention.ForgetFinished(t, at)
+		}
+		if p.X != nil && p.X.Members[position]&loops.MemberReceipt != 0 && !isWhole {
+			p.Steps.Reopen(p.X, at.Now)
+			p.X.Members[position] = 0
+		}
+	}
+}
+
+// acceptLosses lets the command count as done where its effect is gone.
+func (p *Replay) acceptLosses(at record.Moment) {
+	x := p.X
+	if !p.C.Resume { // a single task is skipped each time
+		if l := p.Of(x.Group[0]); l != nil {
+			l.NoteLack(p.author())
+		}
+		return
+	}
+	p.Steps.Reopen(x, at.Now)
+	for position, name := range x.Group {
+		if !slices.Contains(p.lost, name) {
+			continue
+		}
+		if t := p.partWithReceipt(position); t != nil {
+			t.Facts.HasReceipt = false
+			p.Rec.Put("t/"+t.ID, t.Append(nil))
+		}
+		if r := p.Find(name, p.Key); r != nil && x.IsLoop() {
+			r.Order = x.Serial
+			p.Of(name).Put(r)
+		}
+		x.Members[position] &^= loops.MemberReceipt
+	}
+	if x.Undone {
+		x.Undone, x.TookBack = false, false
+		x.Round, x.Created, x.Stopping = x.Done, uint64(len(x.Group)), x.IsLoop()
+	}
+}
+
+// replaceLostReceipts is acceptLosses for a command without a record. Its new receipts have no result.
+func (p *Replay) replaceLostReceipts() {
+	pattern := ledger.Receipt{Key: p.Key, Kind: ledger.Step, Order: p.Counters.Order + 1, HasRun: true, Sent: true}
+	if p.isLoop() {
+		pattern.Kind, pattern.Rounds.Done, pattern.Request = ledger.Loop, p.C.Rounds, requestOf(p.C.ID, p.C.Task.Body, p.C.Task.Options)
+	}
+	if r := p.first(); r != nil {
+		pattern.Request, pattern.Rounds, pattern.HasRun = r.Request, r.Rounds, r.HasRun || !p.isLoop()
+	}
+	for position, name := range p.C.Group {
+		n := p.Namespaces.GetOrEmpty(name)
+		if p.Receipts[position] != nil || !n.Exists() {
+			continue
+		}
+		r := pattern
+		r.Rounds.Place, r.Rounds.Members = uint64(position), uint64(len(p.C.Group))
+		p.Receipts[position] = p.begin(n, &r, ledger.Work{Lasts: true}, n.Version)
+		p.Of(name).Put(&r)
+		p.found++
+	}
+}
+
+// restoreRecord creates the record of a step or loop from its receipts.
+func (p *Replay) restoreRecord(by string, at record.Moment) record.Result {
+	c, r := p.C, p.first()
+	x := &loops.Step{ID: c.ID, Group: c.Group, Members: make([]loops.MemberFlags, len(c.Group))}
+	x.By, x.Began, x.Rounds, x.Trace.IsRestored = by, r.At, c.Rounds, true
+	x.Alone = !strings.HasSuffix(p.Key, GroupMark)
+	if x.Alone {
+		x.AloneAt = uint64(max(slices.IndexFunc(p.Receipts, func(r *ledger.Receipt) bool { return r != nil && r.Kind == ledger.Single }), 0))
+	}
+	if r := p.Steps.SpaceForStep(x); r.Code != record.OK {
+		return r
+	}
+	p.Counters.Order++
+	x.Serial = p.Counters.Order
+	if x.IsLoop() {
+		x.Done, x.Round, x.Created = r.Rounds.Done, r.Rounds.Done, uint64(len(x.Group))
+		x.Rounds, x.Agreed = max(c.Rounds, x.Done), r.Rounds.Agreed
+		x.Stopping, x.Stretch.Cadence.HasDefault = !x.HasSucceeded(), true
+		x.Task = c.Task.AsStepTask()
+	}
+	for position, r := range p.Receipts {
+		if r == nil {
+			continue
+		}
+		x.Members[position] = loops.MemberReceipt
+		x.Trace.HasSent = x.Trace.HasSent || r.Sent
+		if x.IsLoop() {
+			r.Order, r.Rounds = x.Serial, x.RoundsAt(position)
+			p.Of(x.Group[position]).Put(r)
+		}
+	}
+	p.Steps.Add(x)
+	p.Steps.Define(x)
+	p.Steps.Changed(x, at.Now)
+	p.X = x
+	return record.Result{Code: record.OK}
+}
+
+// HasLeftReceipts reports whether a member of the command's group has a receipt of it. p can be nil.
+func (p *Replay) HasLeftReceipts() bool { return p != nil && p.found > 0 }
+
+// Follow records that the farm has accepted the command. p can be nil.
+func (p *Replay) Follow(token *record.Token, at record.Moment) {
+	if p == nil {
+		return
+	}
+	gains, hadEnded := p.gainsRounds()
+	if p.C.Resume {
+		p.accept()
+	}
+	p.each(func(_ string, l *ledger.Ledger, r *ledger.Receipt) bool {
+		if gains && hadEnded {
+			if later, obstacle := l.Successors(r); obstacle == nil {
+				l.Reopen(r, later)
+			}
+			r.HasRun = r.Kind != ledger.Loop
+			l.Put(r)
+		}
+		l.Skip(r, p.Counters.Order)
+		return true
+	})
+	x := p.Steps.Find(p.C.ID)
+	switch {
+	case x == nil:
+	case x.IsLoop():
+		x.Trace.Escaped = x.Trace.Escaped || record.ActsOutside(x.Task.Options.Needs)
+		p.followLoop(x, token, at)
+	default:
+		p.followStep(x)
+	}
+}
+
+// accept lets the user go on with the present values.
+func (p *Replay) accept() {
+	if p.found > 0 {
+		p.SetReach(p.author(), p.Outliving(p.author()))
+	}
+	p.each(func(_ string, l *ledger.Ledger, r *ledger.Receipt) bool {
+		l.Accept(r)
+		return true
+	})
+	for _, name := range p.lost {
+		if l := p.Of(name); l != nil {
+			l.Accept(nil)
+		}
+	}
+}
+
+// followStep lets a plain step expect no part that has a receipt.
+func (p *Replay) followStep(x *loops.Step) {
+	for position, r := range p.Receipts {
+		own, isMember := x.Positions[p.C.Group[position]]
+		if r != nil && r.HasRun && isMember {
+			x.Members[own] |= loops.PartSucceeded | loops.MemberReceipt
+			x.Expect(own, false)
+		}
+	}
+}
+
+// followLoop binds the receipts of a loop to its record, and revives the last parts of one that has ended.
+func (p *Replay) followLoop(x *loops.Step, token *record.Token, at record.Moment) {
+	for position, r := range p.Receipts {
+		if r == nil {
+			continue
+		}
+		if r.Order != x.Serial {
+			r.Order = x.Serial
+			p.Of(x.Group[position]).Put(r)
+		}
+		id := x.PartID(x.Round, position)
+		if x.HasSucceeded() && p.Tasks.Find(id) == nil {
+			part := x.Task.In(id, x.Group[position])
+			p.revive(part, r, token, at)
+		}
+	}
+}

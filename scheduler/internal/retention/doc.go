@@ -1,0 +1,2 @@
+// Package retention keeps finished tasks and jobs until they expire.
+package retention

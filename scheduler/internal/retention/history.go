@@ -1,0 +1,156 @@
+package retention
+
+import (
+	"slices"
+
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// A loop can fill the disks with files of which its user has long had a copy. So from the level
+// YieldingFiles on, a client reports the bundles that it has written (ReceiveFiles). The state does not
+// know the disks. When they are full, the leader asks for some bytes (FreeFiles), and the oldest received
+// bundles of all loops give way. A bundle that nobody has received stays.
+//
+// A client writes the bundles in their order, so two numbers suffice. For example, in a journal with
+// GaveWay 3 and received 7, the bundles 0 to 2 are gone, 3 to 6 can go, and the others stay. A client
+// that asks for the bundles from 0 on learns that its folder will be incomplete.
+//
+// The parts of a loop's last round hold their files too, so these bundles free nothing by themselves.
+// Such a part goes with its bundle, but only while the farm refuses work. A part with a value or with
+// standard output stays even then: a receipt says nothing about these, and a repeated command prints them.
+
+const (
+	// freedBundles is the number of bundles that give way in one log entry.
+	freedBundles = 256
+	// LastPartsTime is the time after the end of a loop in which its client reads the last parts.
+	LastPartsTime = 10 * record.Second
+)
+
+// FileReclaimer finds the bundles that can give way.
+type FileReclaimer struct {
+	steps     *loops.Store
+	retention *Store
+	isFull    bool
+	At        record.Moment
+}
+
+func Reclaimer(l *loops.Store, retention *Store, isFull bool, at record.Moment) FileReclaimer {
+	return FileReclaimer{steps: l, retention: retention, isFull: isFull, At: at}
+}
+
+// YieldingBundle is the oldest bundle of a journal, if it can give way.
+type YieldingBundle struct {
+	*record.JournalBundle
+	journal *loops.Journal
+	part    *record.Task // it holds the same files, and must go too; can be nil
+}
+
+func (r FileReclaimer) Candidates() (list []YieldingBundle) {
+	if r.At.Level < since.YieldingFiles || r.At.Paused {
+		return nil
+	}
+	for _, j := range r.steps.Journals.All() {
+		if b, yields := r.oldestOf(j); yields {
+			list = append(list, b)
+		}
+	}
+	return list
+}
+
+func (r FileReclaimer) oldestOf(j *loops.Journal) (b YieldingBundle, yields bool) {
+	if j.Bundles == 0 || j.GaveWay >= j.Received {
+		return b, false
+	}
+	n := j.OldestBundle()
+	if n >= j.Received {
+		return b, false
+	}
+	b = YieldingBundle{JournalBundle: j.Bundle(n), journal: j}
+	b.Number = n
+	if j.Files.References(blobs.ValueID(&b.Files)) == 1 {
+		return b, true
+	}
+	x := r.steps.Find(j.Loop)
+	if x == nil || x.Serial != j.Serial { // the farm has forgotten the loop
+		return b, true
+	}
+	b.part = r.retention.partWithFiles(x, b.Round, slices.Index(x.Group, b.Namespace))
+	if b.part == nil {
+		return b, true
+	}
+	isAtRest := x.Undone || x.HasSucceeded() || x.IsStopped()
+	mayLoseParts := r.isFull && isAtRest && x.Active+LastPartsTime <= r.At.Now
+	if !mayLoseParts || b.part.HasValueOrOutput() {
+		return b, false
+	}
+	return b, !r.retention.Needed(b.part.ID, r.At)
+}
+
+// partWithFiles returns the part of a loop's round if it has succeeded and holds files, or nil.
+func (r *Store) partWithFiles(x *loops.Step, round uint64, position int) *record.Task {
+	t := r.task(x.PartID(round, position))
+	if !t.IsPart() || t.State != record.Succeeded || t.OutputFiles() == nil {
+		return nil
+	}
+	return t
+}
+
+func (r FileReclaimer) FreeFiles(c *record.FreeFiles) record.Result {
+	if r.At.Level < since.YieldingFiles {
+		return record.Refuse(record.Invalid, "files give way only from feature level %d on", since.YieldingFiles)
+	}
+	list := r.Candidates()
+	var freed uint64
+	for count := 0; count < freedBundles && freed < c.Bytes && len(list) > 0; count++ {
+		oldest := 0
+		for i := range list {
+			if list[i].Created < list[oldest].Created {
+				oldest = i
+			}
+		}
+		b := list[oldest]
+		r.remove(b)
+		freed += b.Files.Size
+		if next, yields := r.oldestOf(b.journal); yields {
+			list[oldest] = next
+		} else {
+			list = slices.Delete(list, oldest, oldest+1)
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+func (r FileReclaimer) remove(b YieldingBundle) {
+	j := b.journal
+	j.RemoveStored(b.JournalBundle, b.Number)
+	j.GaveWay, j.GaveWayRound = b.Number+1, b.Round
+	j.Save()
+	if b.part != nil {
+		r.retention.ForgetFinished(b.part, r.At)
+	}
+}
+
+// ForgetPartsWithFiles removes a portion of the parts that would keep the last files of a removed loop.
+// It reports whether it has finished.
+func (r *Store) ForgetPartsWithFiles(x *loops.Step, entry *record.PortionUse, portion uint64, at record.Moment) bool {
+	if at.Level < since.YieldingFiles {
+		return true
+	}
+	for position := range x.Group {
+		for _, round := range []uint64{x.Done, x.Done + 1} {
+			t := r.partWithFiles(x, round, position)
+			if t == nil || r.Needed(t.ID, at) {
+				continue
+			}
+			if entry.Spent[record.Stepping] >= portion {
+				return false
+			}
+			entry.Spend(record.Stepping, t)
+			r.ForgetFinished(t, at)
+		}
+	}
+	return true
+}

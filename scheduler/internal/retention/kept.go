@@ -1,0 +1,399 @@
+package retention
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
+	"farm/internal/work/source"
+	"farm/scheduler/internal/heap"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// keptTasks contains the finished tasks with an extended retention period, and those that have ended with their own
+// period below the level RetentionByOutcome. They are neither in the list of finished tasks nor on a shelf. Each one has a record k/<task>.
+type keptTasks struct {
+	rec      record.Records
+	ByID     map[string]*Kept
+	ByExpiry heap.Heap[*Kept]
+	Bytes    uint64
+
+	// The wanted tasks never expire, so no limit of this list can bound them. The account of memory does.
+	Wanted       Amount
+	WantedMemory uint64
+}
+
+// Limits of kept tasks. Below the level RetentionByOutcome, the tasks that would expire next are removed if one is exceeded.
+const (
+	MaxKept      = 100_000
+	MaxKeptBytes = 1 << 30
+)
+
+// Kept is a task of keptTasks.
+type Kept struct {
+	ID        string
+	ended     int64
+	Until     int64
+	Size      uint64        // result of Task.RetainedBytes
+	wanted    bool          // it stays because of keptForObject
+	heapIndex heap.Position // position in keptTasks.ByExpiry
+}
+
+func (k *Kept) Before(o *Kept) bool {
+	if k.Until != o.Until {
+		return k.Until < o.Until
+	}
+	return k.ID < o.ID
+}
+
+func (k *Kept) Position() *heap.Position { return &k.heapIndex }
+
+// wantedVersion is the format of the record of a wanted task. It has the same fields.
+const wantedVersion = 101
+
+func (k *Kept) record() []byte {
+	version := byte(record.RecordVersion)
+	if k.wanted {
+		version = wantedVersion
+	}
+	b := wire.AppendInt([]byte{version}, k.ended)
+	b = wire.AppendInt(b, k.Until)
+	return append(wire.AppendUint(b, k.Size), k.ID...)
+}
+
+func (a *keptTasks) Load(b []byte) error {
+	r := wire.NewReader(b)
+	v := r.Byte()
+	if v != record.RecordVersion && v != wantedVersion {
+		return &record.VersionError{What: "record of a kept task", Got: v, Want: record.RecordVersion}
+	}
+	k := &Kept{ended: r.Int(), Until: r.Int(), Size: r.Uint(), wanted: v == wantedVersion}
+	k.ID = string(r.Rest())
+	a.index(k)
+	return r.Err()
+}
+
+func (a *keptTasks) index(k *Kept) {
+	a.ByID[k.ID] = k
+	heap.Push(&a.ByExpiry, k)
+	a.Bytes += k.Size
+	a.countWanted(k, 1)
+}
+
+// countWanted adds by, which is 1 or -1, to the totals if the task is wanted.
+func (a *keptTasks) countWanted(k *Kept, by int) {
+	if k.wanted {
+		a.Wanted.add(k.Size, by)
+		a.WantedMemory += uint64(by * (record.KeptMemory + 2*record.TextMemory(k.ID))) // package taskindex has the ID too
+	}
+}
+
+// extendWanted is extend for a task that has become wanted, or still is.
+func (a *keptTasks) extendWanted(k *Kept, until int64) {
+	if !k.wanted {
+		k.wanted = true
+		a.countWanted(k, 1)
+	}
+	a.extend(k, until)
+}
+
+func (a *keptTasks) add(k *Kept) {
+	if earlier := a.ByID[k.ID]; earlier != nil { // see active/job.go; a replica that has restarted would know only one
+		a.remove(earlier)
+	}
+	a.index(k)
+	a.rec.Put("k/"+k.ID, k.record())
+}
+
+func (a *keptTasks) remove(k *Kept) {
+	heap.Remove(&a.ByExpiry, k)
+	delete(a.ByID, k.ID)
+	a.Bytes -= k.Size
+	a.countWanted(k, -1)
+	a.rec.Delete("k/" + k.ID)
+}
+
+// full reports whether a limit is exceeded.
+func (a *keptTasks) full() bool { return len(a.ByID) > MaxKept || a.Bytes > MaxKeptBytes }
+
+// CanKeepForJob reports whether a further task of this size can be kept because of its job. Such tasks
+// leave a tenth of each limit to those with their own retention period. Wanted tasks take none of the space.
+func (a *keptTasks) CanKeepForJob(size uint64) bool {
+	count, bytes := uint64(len(a.ByID))-a.Wanted.Count, a.Bytes-a.Wanted.Bytes
+	return count < MaxKept/10*9 && bytes+size <= MaxKeptBytes/10*9
+}
+
+// extend changes the end of a retention period.
+func (a *keptTasks) extend(k *Kept, until int64) {
+	heap.Remove(&a.ByExpiry, k)
+	k.Until = until
+	heap.Push(&a.ByExpiry, k)
+	a.rec.Put("k/"+k.ID, k.record())
+}
+
+// The sender of a message, timer or subtask has committed, and counts on it: Alice has paid, and
+// Bob must get the money. So from the level LastingFailures on, such a task does not expire if it
+// fails, and no limit displaces it. It is a kept failure until somebody retries or removes it.
+//
+// Kept failures are on disk, on one shelf for each destination: a method of a deployment, a handler,
+// a namespace of cells, or for other subtasks a queue. While a shelf is full, an attempt that
+// submits a further task for its destination is discarded, and waits as for memory (scheduler/memory_backlog.go).
+// So a broken Mail.Send stops the orders that send mail, but no other method or deployment. Tasks
+// that were already accepted can still fail, so a shelf can exceed its limit by one backlog.
+//
+// A failure from an earlier level moves to its shelf when it would have expired or been displaced.
+
+// Limits of kept failures. Once all destinations together have crowdedFactor times as many, the limits
+// of each one sink to 1/crowdedShare. That spares the destinations with a few old failures.
+const (
+	MaxKeptFailures     = 100_000
+	MaxKeptFailureBytes = 512 << 20
+
+	crowdedFactor = 10
+	crowdedShare  = 100
+)
+
+const (
+	// MaxDestinations is the number of shelves from which further destinations of one kind share a shelf.
+	MaxDestinations = 1000
+	// maxDestinationBytes limits a name in the name of a shelf.
+	maxDestinationBytes = 200
+	// Forever is the expiry of an entry that has none.
+	Forever = math.MaxInt64
+)
+
+func IsLastingShelf(name string) bool { return strings.HasPrefix(name, lastingShelf) }
+
+// Lasts reports whether a finished task is a kept failure. A declined request is an answer even if its
+// sender is gone, and nobody can retry a named timer that its object has replaced.
+func (r *Store) Lasts(t *record.Task, level uint64) bool {
+	if level < since.LastingFailures || !t.Parked() || t.Parent == "" || t.Job != "" {
+		return false
+	}
+	if t.Source().Tied() {
+		return tieRecords{r.rec}.Holds(t)
+	}
+	return t.Source() != source.Request || t.Failure().Kind != source.Returned
+}
+
+// ShelfOfDestination returns the name of the shelf for the failure of a task. After its first letter,
+// the name has the conditions that select these tasks, as in "method=Mail.Send ns=mail-*".
+func (r *Store) ShelfOfDestination(namespace, method string, o *record.TaskOptions) string {
+	var handler string
+	if o != nil {
+		handler = kinds.HandlerIn(o.Needs)
+	}
+	kind, name, shelves := "queue", o.QueueName(), MaxDestinations
+	switch {
+	case method != "":
+		kind, name = "method", method
+		if d := r.Deployments.Of(namespace); d != nil {
+			name += " ns=" + d.Pattern
+		}
+	case handler != "":
+		kind, name = "handler", handler
+	case namespace != "":
+		kind, name, shelves = "ns", namespace, MaxDestinations/2 // a large group must leave shelves to services
+	}
+	name = strings.ToValidUTF8(name[:min(len(name), maxDestinationBytes)], "")
+	own := lastingShelf + kind + "=" + strings.ReplaceAll(name, "/", "_") // a slash ends the name in a key
+	if r.Shelves.ByName[own] == nil && r.Shelves.Destinations >= shelves {
+		return lastingShelf + kind + "=*"
+	}
+	return own
+}
+
+// shelveLasting keeps a task for which lasts is true. An object can end its timer or reply at any
+// time, so such an entry is due at the time review.
+func (r *Store) shelveLasting(t *record.Task, l record.Listed, review int64) {
+	if !t.Source().Tied() {
+		review = Forever
+	}
+	l.Size = t.LastingBytes(l.Size)
+	r.Shelves.Add(Shelved{l, review, r.ShelfOfDestination(t.Namespace, t.Method(), t.Options)})
+}
+
+// keepIfLasting keeps an entry that would leave its shelf if it is a kept failure, and reports whether it did.
+func (r *Store) keepIfLasting(e Shelved, at record.Moment) bool {
+	if at.Level < since.LastingFailures || e.Kind != record.ListedParked {
+		return false
+	}
+	t := r.task(e.ID)
+	if t == nil || !r.Lasts(t, at.Level) {
+		return false
+	}
+	r.Shelves.remove(e)
+	e.Until = max(e.Until, at.Now+WantedExtension)
+	if IsLastingShelf(e.Shelf) {
+		r.Shelves.Add(e)
+	} else {
+		r.shelveLasting(t, e.Listed, e.Until)
+	}
+	return true
+}
+
+// LastingLimit returns the amount at which the shelf of a destination is full.
+func (r *Store) LastingLimit() Amount {
+	limit := r.Limits.Lasting
+	if r.Shelves.Lasting.reaches(Amount{crowdedFactor * limit.Count, crowdedFactor * limit.Bytes}) {
+		return Amount{max(limit.Count/crowdedShare, 1), limit.Bytes / crowdedShare}
+	}
+	return limit
+}
+
+func (r *Store) IsFull(shelf string) bool {
+	return r.Shelves.Total(shelf).reaches(r.LastingLimit())
+}
+
+// WaitForRepairs returns nil unless a successful report submits a task for a full destination.
+//
+// A task that has just succeeded can always submit one task for its own destination. That adds nothing,
+// and the healthy series of timers continue. A loop stops at its first failure, so it never waits.
+func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *record.MemoryWait {
+	if len(children) == 0 || !r.Shelves.Lasting.reaches(r.Limits.Lasting) {
+		return nil
+	}
+	if k := t.Link(); k != nil && k.InLoop {
+		return nil
+	}
+	var own string
+	if t.Parent != "" && t.Job == "" {
+		own = r.ShelfOfDestination(t.Namespace, t.Method(), t.Options)
+	}
+	for _, c := range children {
+		var method string
+		if c.CallsMethod() {
+			method = kinds.CallIn(c.Body)
+		}
+		switch shelf := r.ShelfOfDestination(c.Namespace, method, c.Options); {
+		case c.Job != "":
+		case shelf == own:
+			own = ""
+		case r.IsFull(shelf):
+			return &record.MemoryWait{Backlog: &record.BacklogID{Stock: record.LastingStock, Owner: record.OwnerKey{Work: shelf}}}
+		}
+	}
+	return nil
+}
+
+// LastingUsages returns the usage of the fullest destination.
+func (r *Store) LastingUsages() []record.LimitUsage {
+	limit := r.LastingLimit()
+	count, bytes := record.Usage("kept_failures", 0, limit.Count), record.Usage("kept_failure_bytes", 0, limit.Bytes)
+	for _, h := range r.Shelves.ByExpiry {
+		if destination, is := strings.CutPrefix(h.Name, lastingShelf); is {
+			count.Add(destination, h.Count)
+			bytes.Add(destination, h.Bytes)
+		}
+	}
+	return []record.LimitUsage{count, bytes}
+}
+
+// parkedTasks counts the parked tasks of each queue. A parked task is a failed task that is kept,
+// so that it can be retried or removed:
+//
+//	P            marks a farm that counts them, which is each farm that has an ID
+//	P/<queue>    the number of parked tasks, if it is not 0
+type parkedTasks struct {
+	rec     record.Records
+	ByQueue map[string]uint64
+}
+
+func parkedKey(queue string) string { return "P/" + queue }
+
+// add adds by, which is 1 or -1, to the number of parked tasks if the finished task t is parked.
+func (p *parkedTasks) add(t *record.Task, by int) {
+	if !t.Parked() {
+		return
+	}
+	name := t.Options.QueueName()
+	n := p.ByQueue[name] + uint64(by)
+	if n == 0 {
+		delete(p.ByQueue, name)
+		p.rec.Delete(parkedKey(name))
+		return
+	}
+	p.ByQueue[name] = n
+	p.rec.Put(parkedKey(name), wire.AppendUint([]byte{record.RecordVersion}, n))
+}
+
+func (p *parkedTasks) Load() (err error) {
+	p.rec.Scan(parkedKey(""), "", func(key string, b []byte) bool {
+		r := wire.NewReader(b)
+		if v := r.Byte(); v != record.RecordVersion {
+			err = &record.VersionError{What: "record of parked tasks", Got: v, Want: record.RecordVersion}
+			return false
+		}
+		p.ByQueue[key[len(parkedKey("")):]] = r.Uint()
+		err = r.Done()
+		return err == nil
+	})
+	return err
+}
+
+// Queues returns the names of the queues with parked tasks, sorted.
+func (p *parkedTasks) Queues() []string {
+	out := make([]string, 0, len(p.ByQueue))
+	for name := range p.ByQueue { // sorted below
+		out = append(out, name)
+	}
+	slices.Sort(out)
+	return out
+}
+
+// A Keep also applies to a failed task, because users rely on it to free an ID or to erase an input. If it is shorter than
+// Retention, the failure may go before anybody has seen it. So the state counts such tasks, and the status reports them
+// for as long as it would have reported the newest one.
+
+// ExpiredKey is the key of the record with all ExpiredFailures.
+const ExpiredKey = "FK"
+
+// MaxExpiredScopes is the number of ExpiredFailures in the state. A further one displaces the oldest.
+const MaxExpiredScopes = 32
+
+// expiredFailures has the ExpiredFailures in the order of their last change.
+type expiredFailures struct {
+	rec  record.Records
+	list []record.ExpiredFailures
+}
+
+// record counts a task that has just expired, if it has failed less than Retention ago and has a Keep.
+func (e *expiredFailures) record(t *record.Task, at record.Moment) {
+	if at.Level < since.RecordedExpiries || !t.Parked() || t.Timing().Keep == 0 || t.Finished+record.Retention <= at.Now {
+		return
+	}
+	x := record.ExpiredFailures{By: t.By, Queue: t.Options.QueueName(), Count: 1, Task: t.ID, Ended: t.Finished}
+	list := e.Current(at.Now)
+	if i := slices.IndexFunc(list, func(o record.ExpiredFailures) bool { return o.By == x.By && o.Queue == x.Queue }); i >= 0 {
+		x.Count, x.Ended = list[i].Count+1, max(x.Ended, list[i].Ended)
+		list = slices.Delete(list, i, i+1)
+	}
+	list = append(list, x)
+	e.list = list[max(len(list)-MaxExpiredScopes, 0):]
+
+	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(e.list)))
+	for _, x := range e.list {
+		b = wire.AppendUint(wire.AppendString(wire.AppendString(b, x.By), x.Queue), x.Count)
+		b = wire.AppendInt(wire.AppendString(b, x.Task), x.Ended)
+	}
+	e.rec.Put(ExpiredKey, b)
+}
+
+func (e *expiredFailures) Load(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return &record.VersionError{What: "record of expired failures", Got: v, Want: record.RecordVersion}
+	}
+	for range r.Count() {
+		e.list = append(e.list, record.ExpiredFailures{By: r.String(), Queue: r.String(), Count: r.Uint(), Task: r.String(), Ended: r.Int()})
+	}
+	return r.Done()
+}
+
+// Current returns a copy of the list, without the failures that are older than Retention.
+func (e *expiredFailures) Current(now int64) []record.ExpiredFailures {
+	return slices.DeleteFunc(slices.Clone(e.list), func(x record.ExpiredFailures) bool { return x.Ended+record.Retention <= now })
+}

@@ -1,0 +1,255 @@
+package retention
+
+import (
+	"slices"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/source"
+	"farm/scheduler/internal/blobs"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// Named timers and replies are tied to the object that has sent them. Such a task can run only while a record names it:
+//
+//	ot/<namespace> <name>      the ID of the timer with this name
+//	ot/<namespace> /<task>     the ID of a reply
+//	on/<namespace>             the number of these records
+//
+// The record outlasts a failure of its task. So a retry can tell whether the object has replaced the timer, or has been
+// removed, in the meantime. scheduler/subtask.go has the further rules of replies.
+
+// maxTies is the number of named timers and replies of one namespace. Its removal deletes their records together, like its items.
+const maxTies = record.MaxItems
+
+// tieRecords reads and writes the records of the tied tasks.
+type tieRecords struct{ rec record.Records }
+
+func tieCountKey(namespace string) string { return "on/" + namespace }
+
+// ObservedTies also tells the observer when an object ceases to wait for a finished task.
+type ObservedTies struct {
+	tieRecords
+	retention *Store
+}
+
+func (r *Store) Ties() ObservedTies { return ObservedTies{tieRecords{r.rec}, r} }
+
+// owner returns the ID of the task with a name, or "".
+func (l tieRecords) owner(namespace, name string) string {
+	b := l.rec.Get(record.TieKey(namespace, name))
+	if b == nil {
+		return ""
+	}
+	return string(b[1:]) // the first byte is the format
+}
+
+// Holds reports whether a task is tied, and its object still wants it.
+func (l tieRecords) Holds(t *record.Task) bool {
+	return t.Source().Tied() && l.owner(t.Namespace, t.TieName()) == t.ID
+}
+
+func (l tieRecords) Count(namespace string) int {
+	n, err := blobs.ReadNumber(l.rec.Get(tieCountKey(namespace)))
+	if err != nil {
+		panic("scheduler: number of named timers and replies: " + err.Error())
+	}
+	return int(n)
+}
+
+// Set gives a name to a task, or to none if the ID is empty. It returns the earlier owner, or "".
+func (l tieRecords) Set(namespace, name, id string) (earlier string) {
+	earlier = l.owner(namespace, name)
+	n := l.Count(namespace)
+	if earlier != "" {
+		n--
+	}
+	if id == "" {
+		l.rec.Delete(record.TieKey(namespace, name))
+	} else {
+		l.rec.Put(record.TieKey(namespace, name), append([]byte{record.RecordVersion}, id...))
+		n++
+	}
+	if n == 0 {
+		l.rec.Delete(tieCountKey(namespace))
+	} else {
+		l.rec.Put(tieCountKey(namespace), wire.AppendUint([]byte{record.RecordVersion}, uint64(n)))
+	}
+	return earlier
+}
+
+// release removes the record of a task that can never run again, if it has one.
+func (l tieRecords) release(t *record.Task) {
+	if l.Holds(t) {
+		l.Set(t.Namespace, t.TieName(), "")
+	}
+}
+
+// Clear removes the records of a namespace, and reports whether it had any.
+func (l ObservedTies) Clear(namespace string) bool {
+	if l.Count(namespace) == 0 {
+		return false
+	}
+	keys := []string{tieCountKey(namespace)}
+	var owners []string
+	l.rec.Scan(record.TieKey(namespace, ""), "", func(key string, b []byte) bool {
+		keys, owners = append(keys, key), append(owners, string(b[1:]))
+		return true
+	})
+	for _, key := range keys {
+		l.rec.Delete(key)
+	}
+	for _, id := range owners {
+		if t := l.retention.task(id); t != nil && t.IsOwed() {
+			l.retention.announceChange(t)
+		}
+	}
+	return true
+}
+
+// MarkEnded marks a finished task if its object has cancelled it. A healthy service has many such tasks, and selections leave them out.
+func (l tieRecords) MarkEnded(t *record.Task) {
+	if t.State == record.Cancelled && t.Source().Tied() && !l.Holds(t) {
+		t.Options.Tie.Ended = true
+	}
+}
+
+// TieAllowsRetry checks that a retry brings back no timer that its object has ended, and contradicts no reply.
+func (r *Store) TieAllowsRetry(t *record.Task) record.Result {
+	switch x := t.Tie(); {
+	case x.Replied:
+		return record.Refuse(record.Conflict, "the reply %s has told the sender how task %s has ended: only the sender can ask again", x.Reply, t.ID)
+	case t.Source() == source.NamedTimer && !r.Ties().Holds(t):
+		return record.Refuse(record.Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove %[3]s"`, x.Timer, t.Namespace, t.ID)
+	case t.Source() == source.Reply && !r.Ties().Holds(t):
+		return record.Refuse(record.Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove %[2]s"`, t.Namespace, t.ID)
+	case t.Source() == source.Reply && r.Live.Tasks.ByID[x.Request] == nil && !r.Live.Tasks.HasOutcomeFor(t):
+		return record.Refuse(record.Conflict, `task %s is the reply to task %s: retry or remove that task first, see "farm task show %[2]s"`, t.ID, x.Request)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// WantedExtension is the extension of the retention period for keptForObject. A repair can take
+// months, so it is much longer than NeededExtension.
+const WantedExtension = 3600 * record.Second
+
+// keptForObject reports whether a finished task is a failed named timer, or a failed or cancelled reply,
+// that its object still wants, or the request of such a reply.
+// Without the task the object would wait for ever, and unseen.
+func (r *Store) keptForObject(t *record.Task, at record.Moment) bool {
+	if at.Level < since.WantedFailures {
+		return false
+	}
+	if t.StallsLoop() || r.Lasts(t, at.Level) { // the same holds for a loop, and for an old kept failure without a shelf
+		return true
+	}
+	if r.KeptForReply(t) {
+		t = r.task(t.Tie().Reply)
+	}
+	return t != nil && (t.State == record.Failed || t.IsOwed()) && tieRecords{r.rec}.Holds(t)
+}
+
+// Only the report of a method makes a task a named timer, a request or a reply. No encoding of a Submit has these parts, so
+// no client, schedule, cell or handler can forge a reply.
+
+// TiedSubmits checks the timers and replies of a report, and returns its submissions with their ties.
+func (r *Store) TiedSubmits(t *record.Task, c *record.Complete, level uint64) ([]*record.Submit, record.Result) {
+	switch {
+	case !c.HasTies():
+		return c.Submits, record.Result{Code: record.OK}
+	case level < since.TiedMessages || !t.CallsMethod() || c.Access != nil:
+		return nil, record.Refuse(record.Invalid, "only methods have named timers and replies, from feature level %d on", since.TiedMessages)
+	case max(len(c.Timers), len(c.Submits)) > record.SubmitLimit(level):
+		return nil, record.Refuse(record.Limit, "the method has more than %d messages or changes of timers, which is the limit", record.SubmitLimit(level))
+	}
+	submits, added := slices.Clone(c.Submits), len(c.Replies)
+	for _, x := range c.Timers {
+		if !record.ValidID(x.Name, level) {
+			return nil, record.Refuse(record.Invalid, "%.200q is no valid name of a timer", x.Name)
+		}
+		if x.Task == "" {
+			continue
+		}
+		if timer := tieSubmit(t, submits, x.Task, &record.Tie{Timer: x.Name}); timer == nil || timer.Namespace != t.Namespace {
+			return nil, record.Refuse(record.Invalid, "the timer %s must call a method in its own namespace, without an ID or a unique key", x.Name)
+		}
+		if r.Ties().owner(t.Namespace, x.Name) == "" {
+			added++
+		}
+	}
+	for _, id := range c.Replies {
+		if !tieReply(t, submits, id) {
+			return nil, record.Refuse(record.Invalid, "task %.200s is no reply to a request of the same method", id)
+		}
+	}
+	if r.Ties().Count(t.Namespace)+added > maxTies {
+		return nil, record.Refuse(record.Limit, "namespace %s would have more than %d named timers and open requests, which is the limit", t.Namespace, maxTies)
+	}
+	return submits, record.Result{Code: record.OK}
+}
+
+// tieSubmit replaces a submission by a copy with a tie, and returns that copy, or nil if the submission cannot have the tie.
+// A submission with a chosen ID or a unique key might create no task.
+func tieSubmit(parent *record.Task, submits []*record.Submit, id string, x *record.Tie) *record.Submit {
+	i := slices.IndexFunc(submits, func(c *record.Submit) bool { return c.ID == id })
+	if i < 0 || !record.DerivedFrom(parent, id) {
+		return nil
+	}
+	c := *submits[i]
+	if !c.CallsMethod() || c.Tie != nil || c.Options.Unique != nil {
+		return nil
+	}
+	c.Tie, submits[i] = x, &c
+	return &c
+}
+
+// tieReply ties a reply and its request to each other, and reports whether both are valid.
+func tieReply(parent *record.Task, submits []*record.Submit, id string) bool {
+	reply := tieSubmit(parent, submits, id, &record.Tie{})
+	if reply == nil || reply.Namespace != parent.Namespace {
+		return false
+	}
+	if len(reply.Options.After) != 1 || reply.Options.AfterWhen != record.AllFinished {
+		return false
+	}
+	reply.Tie.Request = reply.Options.After[0]
+	return tieSubmit(parent, submits, reply.Tie.Request, &record.Tie{Reply: id, Sender: parent.Namespace}) != nil
+}
+
+// WithoutMovedTimers returns the subtasks of a task except those that replace a waiting timer, and so need no further memory.
+func (r *Store) WithoutMovedTimers(t *record.Task, children []*record.Submit) []*record.Submit {
+	return slices.DeleteFunc(slices.Clone(children), func(c *record.Submit) bool {
+		if c.Tie == nil || c.Tie.Timer == "" {
+			return false
+		}
+		earlier := r.Live.Tasks.ByID[r.Ties().owner(t.Namespace, c.Tie.Timer)]
+		return earlier != nil && earlier != t
+	})
+}
+
+// RecordTies stores the timers and replies of a successful report, and returns the IDs of the timers that have lost their names.
+// It comes before the creation of the subtasks, because a request can expire at once.
+func (r *Store) RecordTies(t *record.Task, c *record.Complete) (replaced []string) {
+	r.Ties().release(t)
+	for _, id := range c.Replies {
+		r.Ties().Set(t.Namespace, record.ReplyName(id), id)
+	}
+	for _, x := range c.Timers {
+		if earlier := r.Ties().Set(t.Namespace, x.Name, x.Task); earlier != "" {
+			replaced = append(replaced, earlier)
+		}
+	}
+	return replaced
+}
+
+// AwaitsReply reports whether a task is a request whose reply can still run, perhaps after a retry.
+func (l tieRecords) AwaitsReply(t *record.Task) bool {
+	x := t.Tie()
+	return t.Source() == source.Request && l.owner(x.Sender, record.ReplyName(x.Reply)) != ""
+}
+
+// KeptForReply reports whether a finished task has an outcome that its reply has yet to read.
+func (r *Store) KeptForReply(t *record.Task) bool {
+	hasOutcome := t.State == record.Succeeded || t.Tie().Replied
+	return hasOutcome && tieRecords{r.rec}.AwaitsReply(t)
+}

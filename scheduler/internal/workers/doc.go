@@ -1,0 +1,2 @@
+// Package workers keeps the workers and their health.
+package workers

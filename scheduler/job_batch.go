@@ -1,0 +1,202 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/chunk"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/placement"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// A task of a map has many inputs, but the fate of one input must not depend on the others. If an
+// attempt cannot give each input its own outcome, for example because its process ran out of
+// memory, the task is divided. It keeps its first inputs, and new tasks get the others. The attempt
+// has no effect, and uses no retry. record/job_batch.go explains when the parts start.
+//
+// The scheduler cannot read bodies, so the leader adds the parts to each report that may need them.
+
+// divides reports whether an attempt that ends with the given status divides its task.
+func (s *State) divides(t *record.Task, status record.Status, parts []record.Part) bool {
+	isSetback := status == record.Failure || status == record.Permanent || status == record.Blocked || status == record.Snoozed
+	return isSetback && s.partsAllowed(t, parts)
+}
+
+// partsAllowed reports whether a task of a map can become these parts.
+func (s *State) partsAllowed(t *record.Task, parts []record.Part) bool {
+	switch {
+	case len(parts) < 2 || len(parts) > record.MaxParts || s.Level < since.DividedTasks:
+		return false
+	case s.jobs.Open[t.Job] == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
+		return false
+	case len(s.tasks.ByID)+len(parts) > maxLive(s.Level):
+		return false
+	}
+	taken := map[string]bool{}
+	for i, p := range parts {
+		if len(p.Body) > record.MaxBodyBytes || p.Span.Count == 0 || p.Span.First > record.MaxPosition || p.Span.Count > record.MaxPosition {
+			return false
+		}
+		if i > 0 && (taken[p.ID] || !record.ValidID(p.ID, s.Level) || !strings.HasPrefix(p.ID, t.Job+".") || s.Task(p.ID) != nil) {
+			return false
+		}
+		if i > 0 && s.Level >= since.RecordedDescent && s.steps.HasOpenLoop(p.ID) {
+			return false
+		}
+		taken[p.ID] = true
+	}
+	return true
+}
+
+// divide ends an attempt without effect, and queues the parts of its task.
+func (s *State) divide(t *record.Task, c *record.Complete, parts []record.Part) {
+	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
+	s.blocked.DropCondition(t)
+	if s.endIfCancelling(t) {
+		return
+	}
+	s.checkpoints.Remove(t.ID) // they would give the inputs an attempt more than a task of their own has
+	j := s.jobs.Open[t.Job]
+	j.Total += uint64(len(parts) - 1)
+	s.jobs.Touch(j)
+	s.requeue(t)
+	t.Priority = t.HurriedPriority(s.Level)
+	s.setBody(t, parts[0].Body)
+	if t.Span().Count > 0 {
+		t.Options.Span = parts[0].Span
+	}
+	t.SetInputs(parts[0].Span.Count, s.placement)
+	s.enqueue(t)
+	s.addParts(t, parts[1:], t.Priority)
+}
+
+// addParts creates the tasks that take over inputs of t.
+func (s *State) addParts(t *record.Task, parts []record.Part, priority int32) {
+	for _, p := range parts {
+		n := s.copyTask(t, p.ID, p.Body)
+		n.Priority = priority
+		inheritPlace(n, t, p.Span.First, s.Level)
+		if t.Span().Count > 0 {
+			n.Options.Span = p.Span
+		}
+		n.SetInputs(p.Span.Count, s.placement)
+		s.addTask(n)
+	}
+}
+
+// A client sizes a batch by the inputs that have run before. If its own inputs are far slower, one
+// slot works through them while the others idle. So a slow batch yields: its worker stops between
+// two inputs, and reports the outcome of the started ones. The task keeps only those inputs, and new
+// tasks get the others. The report then counts as if the task had always been that short.
+//
+// For example, j.100 has the inputs 100 to 355, and input 102 takes a minute. After that minute
+// j.100 succeeds with three results, and j.103, j.104 and further tasks begin. A division
+// (job_batch.go) leaves tasks of the same form, so folds and readers need no further rule.
+//
+// A report with too few results must never end a task that still has all its inputs. If the
+// scheduler cannot create the new tasks, it discards the attempt, which uses no retry.
+
+// mayYield reports whether the scheduler can create the tasks for the unstarted inputs of a report.
+func (s *State) mayYield(t *record.Task, c *record.Complete) bool {
+	parts := c.Yield.Parts
+	if s.Level < since.YieldingBatches || !s.partsAllowed(t, parts) {
+		return false
+	}
+	isCancelled := t.Cancelling || s.jobs.Open[t.Job].Cancelled
+	takesID := func(child *record.Submit) bool {
+		return slices.ContainsFunc(parts[1:], func(p record.Part) bool { return p.ID == child.ID })
+	}
+	return !isCancelled && !slices.ContainsFunc(c.Submits, takesID)
+}
+
+// discardAttempt accepts a report without any of its results, and lets the task run again.
+func (s *State) discardAttempt(t *record.Task, c *record.Complete) {
+	s.emit(s.namespaces.Acceptance(t))
+	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
+	s.blocked.DropCondition(t)
+	if !s.endIfCancelling(t) {
+		s.requeueWithSuccessors(t)
+	}
+}
+
+// yield shortens a running task, and queues the tasks for its other inputs.
+func (s *State) yield(t *record.Task, y *record.Yield) {
+	kept, others := y.Parts[0], y.Parts[1:]
+	w := s.workers.Get(t.Worker)
+	w.Bytes -= t.AttemptBytes()
+	s.setBody(t, kept.Body)
+	w.Bytes += t.AttemptBytes()
+	if t.Span().Count > 0 {
+		t.Options.Span = kept.Span
+	}
+	s.touch(t)
+
+	j := s.jobs.Open[t.Job]
+	j.Total += uint64(len(others))
+	s.jobs.Touch(j)
+	priority := t.Priority
+	if y.Hurries {
+		priority = t.HurriedPriority(s.Level)
+	}
+	s.addParts(t, others, priority)
+}
+
+// inheritPlace lets a part, which must not be a candidate, wait in the place of the whole task.
+func inheritPlace(part, whole *record.Task, position, level uint64) {
+	if level >= since.KeptPlaces {
+		part.EnsureOptions().Place = &record.KeptPlace{Order: whole.Place().Order, Position: position}
+	}
+}
+
+// Tokens and loops take turns. owner.go in internal/placement has the rule, and this file gives each
+// task its owner and its role:
+//
+//	task                            owner            role
+//	of a job                        the job's token  OfJob
+//	of a loop that has begun        the loop         OfLoop
+//	all others, and deployed calls  its own token    Single
+//
+// The parts of a loop's first round are single tasks, so a new loop waits for the earlier work of
+// its token. In a farm without tokens, jobs and single tasks have one owner and one order.
+// Below the level CommonTurns, only the jobs of tokens have an owner.
+//
+// No task record has a share, so a replica that loads its state derives the shares again. updateSide
+// must therefore follow each change of a live task that TurnsIn can notice. The record Y/<hash>
+// remembers the last turn of a share.
+
+const sharePrefix = "Y/"
+
+// beginTurns gives the live tasks of jobs their shares when the farm has reached the level FairTokens.
+func (s *State) beginTurns() {
+	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job != "" && t.Placing.Joined() }) {
+		s.placement.SetTurns(&t.Placing, s.jobs.Open[t.Job].TurnsOf(t, s.Level), t.State == record.Running)
+	}
+}
+
+func needsSideVersion(s placement.Share) bool { return s.Side != 0 || s.Pool != "" }
+
+func appendShare(b []byte, s placement.Share) []byte {
+	b = wire.AppendBool(wire.AppendString(wire.AppendString(wire.AppendString(b, s.Owner), s.Queue), s.Needs), s.Counted)
+	if needsSideVersion(s) {
+		b = wire.AppendString(append(b, byte(s.Side)), s.Pool)
+	}
+	return b
+}
+
+func shareKey(s placement.Share) string {
+	hash := chunk.HashOf(appendShare(nil, s))
+	return sharePrefix + string(hash[:])
+}
+
+func (r queueRecords) PutShare(s placement.ShareRecord) {
+	version := byte(record.RecordVersion)
+	if needsSideVersion(s.Share) {
+		version = active.SideVersion
+	}
+	r.rec.Put(shareKey(s.Share), wire.AppendUint(appendShare([]byte{version}, s.Share), s.Served))
+}
+
+func (r queueRecords) DeleteShare(s placement.Share) { r.rec.Delete(shareKey(s)) }

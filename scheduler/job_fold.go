@@ -1,0 +1,437 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/names"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// The client of a map with a fold first submits the task JOB.begin, which gives the fold fresh variables. From the level
+// JobRules it need not wait for that task. The job runs its inputs meanwhile, and keeps their results in the records of
+// job_fold.go. If the task does not succeed, the job is cancelled. The retry of the job then runs the task again.
+
+// awaitBegin lets a new job follow the task that begins its fold, if there is one.
+func (s *State) awaitBegin(j *record.Job) {
+	if s.Level < since.JobRules || j.Fold == "" {
+		return
+	}
+	if t := s.tasks.BeginTask(j); t != nil {
+		s.followBegin(j, t)
+	}
+}
+
+// recordEndOfBegin tells a job that a task has ended, if that task begins its fold.
+func (s *State) recordEndOfBegin(t *record.Task) {
+	id, ok := strings.CutSuffix(t.ID, names.BeginSuffix)
+	if !ok {
+		return
+	}
+	if j := s.jobs.Open[id]; j != nil && j.Begin == record.BeginLive {
+		s.followBegin(j, t)
+	}
+}
+
+// followBegin updates an open job for the state of the task that begins its fold.
+func (s *State) followBegin(j *record.Job, t *record.Task) {
+	s.jobs.Touch(j)
+	switch t.State {
+	case record.Succeeded:
+		j.Begin = record.BeginDone
+		j.Guard.Begin(t)
+	case record.Failed:
+		j.Begin, j.FirstError = record.BeginFailed, t.ID
+	case record.Cancelled:
+		j.Begin = record.BeginCancelled
+	default:
+		j.Begin = record.BeginLive
+	}
+	if j.LacksBegin() && !j.Cancelled {
+		s.markCancelled(j)
+		j.Stop.SweepFrom = 1
+		s.stopping = append(s.stopping, j)
+	}
+	s.endJob(j)
+}
+
+// cancelBegin cancels the task that begins the fold of a job, unless it belongs to another token.
+func (s *State) cancelBegin(j *record.Job) {
+	if j.Begin != record.BeginLive {
+		return
+	}
+	if t := s.tasks.BeginTask(j); t.By == j.By {
+		s.cancelTask(t)
+	}
+}
+
+// repeatBegin runs the task that begins the fold of a finished job again, if that is necessary. After it, the retry of
+// the job must begin and call followBegin, unless t is nil.
+func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
+	if !j.LacksBegin() {
+		return nil, record.Result{Code: record.OK}
+	}
+	t = s.tasks.BeginTask(j)
+	if t == nil || t.By != j.By && t.State != record.Succeeded {
+		return nil, record.Refuse(record.Conflict, "job %s no longer has the task that begins its fold: use another ID", j.ID)
+	}
+	if t.State == record.Failed || t.State == record.Cancelled {
+		if r := s.retry(&record.Retry{ID: t.ID}); r.Code != record.OK {
+			return nil, r
+		}
+	}
+	if j.FirstError == t.ID {
+		j.FirstError = ""
+	}
+	return s.Task(t.ID), record.Result{Code: record.OK}
+}
+
+// awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
+func (s *State) awaitsFold(t *record.Task) bool {
+	hasLiveFold := s.Level >= since.DistinctFolds && s.retention.Live.HasFoldOf(t.ID, s.Level)
+	return s.unfolded[t.ID] || hasLiveFold
+}
+
+// The total of a fold is in variables of a namespace that other jobs can use too. Each variable that a job has changed has
+// a record with the newest change by any job, and the newest one by a task that begins a fold:
+//
+//	fv/<namespace>/<variable>
+//
+// Before a fold task commits, its job compares the records of its variables with its own last task. If another job has
+// changed one since then, the fold is disturbed for good, and the job cannot succeed. A job that continues from the present
+// variables shares them on purpose, so only a reset disturbs it. Changes by tasks outside jobs never do.
+//
+// Task.Seq orders the changes, because the tasks of a namespace commit in the order of their assignments.
+
+// newFoldGuard returns the guard of a new job, or nil if it has none.
+func newFoldGuard(c *record.OpenJob, level uint64) *record.FoldGuard {
+	if !c.Guarded || c.Fold == "" || level < since.GuardedFolds {
+		return nil
+	}
+	return &record.FoldGuard{Variables: slices.Compact(slices.Sorted(slices.Values(c.Variables)))}
+}
+
+// guardFold records the changes of a task that begins or continues a fold. Call it before a successful report takes effect.
+func (s *State) guardFold(t *record.Task, c *record.Complete) {
+	if s.Level < since.GuardedFolds || t.Namespace == "" {
+		return
+	}
+	begun, named := strings.CutSuffix(t.ID, names.BeginSuffix)
+	switch {
+	case named && t.Job == "":
+		change := record.JobChange{Job: begun, Seq: t.Seq}
+		for _, name := range s.namespaces.ChangedVariables(t.Namespace, c.OwnDelta(t)) {
+			s.namespaces.PutVariableUse(t.Namespace, name, record.VariableUse{Newest: change, Reset: change})
+		}
+	case t.FoldOf != "" && c.InputsDone > 0:
+		s.guardFoldTask(t, c.OwnDelta(t))
+	}
+}
+
+func (s *State) guardFoldTask(t *record.Task, delta *record.Delta) {
+	changed := s.namespaces.ChangedVariables(t.Namespace, delta)
+	if j := s.jobs.Open[t.Job]; j != nil && j.Guard != nil {
+		g := j.Guard
+		g.Disturbance, g.Since = s.NextDisturbance(j), t.Seq
+		if len(changed) > 0 {
+			g.Version = s.namespaces.GetOrEmpty(t.Namespace).Version + 1
+		}
+		if !g.Fresh {
+			g.Learn(changed)
+		}
+		s.jobs.Touch(j)
+	}
+	for _, name := range changed {
+		u := s.namespaces.VariableUse(t.Namespace, name)
+		u.Newest = record.JobChange{Job: t.Job, Seq: t.Seq}
+		s.namespaces.PutVariableUse(t.Namespace, name, u)
+	}
+}
+
+// NextDisturbance returns the disturbance that the fold of a job has, or would have after a further result.
+func (s *State) NextDisturbance(j *record.Job) record.Disturbance {
+	g := j.Guard
+	switch {
+	case g == nil || g.Since == 0:
+		return record.Disturbance{}
+	case j.Disturbed():
+		return g.Disturbance
+	}
+	for _, name := range g.Variables {
+		u := s.namespaces.VariableUse(j.Fold, name)
+		last := u.Reset
+		if g.Fresh {
+			last = u.Newest
+		}
+		if last.Seq > g.Since {
+			return record.Disturbance{Job: last.Job}
+		}
+	}
+	return record.Disturbance{Removed: s.namespaces.GetOrEmpty(j.Fold).Version < g.Version}
+}
+
+// An ordered job folds results in the order of its inputs. Sums of floating-point numbers and
+// lists are therefore the same in each run. If a task finishes before its turn, a record keeps
+// its place:
+//
+//	o/<job>/<position of its first input>
+//
+// Job.FoldAt is the position of the next result. Inputs without a result are skipped.
+// record/job_fold.go explains the results of a later retry. Below the level ResumedFolds they have no position, and are folded last.
+
+// MaxFoldsAhead is the number of fold tasks that an ordered job can have at a time. Other
+// results wait in records, which need less memory than tasks.
+const MaxFoldsAhead = 64
+
+// maxFoldSteps is the number of waiting records that one call of foldNext removes.
+const maxFoldSteps = 256
+
+// finishedSpan is a finished task that waits for its turn to be folded.
+type finishedSpan struct {
+	task    string
+	count   uint64 // number of its inputs
+	results bool   // false: all its inputs failed, so there is nothing to fold
+}
+
+func (f *finishedSpan) record() []byte {
+	b := wire.AppendUint([]byte{record.RecordVersion}, f.count)
+	return wire.AppendString(wire.AppendBool(b, f.results), f.task)
+}
+
+func readFinishedSpan(b []byte) (f finishedSpan, err error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return f, &record.VersionError{What: "record of a result to be folded", Got: v, Want: record.RecordVersion}
+	}
+	f = finishedSpan{count: r.Uint(), results: r.Bool(), task: r.String()}
+	return f, r.Done()
+}
+
+// mustFinishedSpan decodes a record and panics on an error.
+func mustFinishedSpan(b []byte) finishedSpan {
+	f, err := readFinishedSpan(b)
+	if err != nil {
+		panic(fmt.Sprintf("scheduler: record of a result to be folded: %v", err))
+	}
+	return f
+}
+
+// loadFinishedSpan adds a finished task to unfolded if it has waiting results.
+func loadFinishedSpan(b []byte, unfolded map[string]bool) error {
+	f, err := readFinishedSpan(b)
+	if f.results {
+		unfolded[f.task] = true
+	}
+	return err
+}
+
+// foldInTurn stores a finished task until its turn. results is false if it has none; the turn
+// then passes to the next one.
+func (s *State) foldInTurn(j *record.Job, t *record.Task, results bool) {
+	span := j.TurnOf(t, s.Level)
+	position := span.First
+	retried := j.KeepsPositions(s.Level) && (t.Span().Count == 0 || position < j.FoldAt)
+	switch {
+	case span.Count == 0 || !j.Ordered: // it has no turn
+		position = record.LastPosition + t.Order
+	case position < j.FoldAt && (!retried || !results): // its turn has passed
+		position = record.LastPosition + t.Order
+	default:
+		if there := s.rec.Get(record.OrderKey(j.ID, position)); there != nil && mustFinishedSpan(there).results {
+			position = record.LastPosition + t.Order // another task had the same input
+		}
+	}
+	if position >= record.LastPosition && !results {
+		return
+	}
+	if results {
+		j.Folds++
+		j.Waiting++
+		s.unfolded[t.ID] = true
+	}
+	if retried && position < record.LastPosition {
+		j.Progress.RetriedEnd = max(j.Progress.RetriedEnd, position+1)
+	}
+	s.rec.Put(record.OrderKey(j.ID, position), (&finishedSpan{t.ID, span.Count, results}).record())
+	s.jobs.Touch(j)
+}
+
+// foldNext creates fold tasks for the next results of an ordered job, as far as they exist.
+func (s *State) foldNext(j *record.Job) {
+	for step := 0; j.FoldTasks() < MaxFoldsAhead; step++ {
+		key, b := j.NextFinished(s.rec, s.Level)
+		if b == nil {
+			return
+		}
+		if step == maxFoldSteps {
+			s.folding[j.ID] = true // Advance continues with the next entry
+			return
+		}
+		f := mustFinishedSpan(b)
+		s.rec.Delete(key)
+		position := record.PositionOf(key)
+		if position < record.LastPosition {
+			j.FoldAt = max(j.FoldAt, position+f.count)
+		}
+		if position+1 >= j.Progress.RetriedEnd {
+			j.Progress.RetriedEnd = 0
+		}
+		s.jobs.Touch(j)
+		if f.results {
+			delete(s.unfolded, f.task)
+			j.Waiting--
+			s.createFoldTask(j, s.Task(f.task))
+		}
+	}
+}
+
+// foldMore continues the jobs for which foldNext, stopFolding, sweep or ContinueDigest has left work.
+func (s *State) foldMore() {
+	if len(s.folding) == 0 {
+		return
+	}
+	for _, j := range s.OpenJobs() {
+		isPutOff := s.pause.on && !j.CancelsInPortions(s.Level)
+		if s.folding[j.ID] && !isPutOff {
+			delete(s.folding, j.ID)
+			if j.DropsResults(s.Level) {
+				s.stopFolding(j)
+			}
+			if j.WantsDigest() {
+				s.Pipelines.ContinueDigest(j)
+				if j.WantsDigest() {
+					s.folding[j.ID] = true
+				} else {
+					s.dependencies.Announce(j, s.Order, &s.pending.Ended)
+				}
+			}
+			s.stopping = append(s.stopping, j)
+			s.endJob(j) // calls foldNext
+		}
+	}
+}
+
+// loadFolding finds the jobs that foldMore had to continue when the state was written.
+func (s *State) loadFolding() {
+	for _, j := range s.OpenJobs() {
+		if j.CancelsInPortions(s.Level) || j.WantsDigest() {
+			s.folding[j.ID] = true
+		}
+		if !j.FoldsInTurn() || j.Resuming || j.FoldTasks() >= MaxFoldsAhead {
+			continue
+		}
+		if _, b := j.NextFinished(s.rec, s.Level); b != nil {
+			s.folding[j.ID] = true
+		}
+	}
+}
+
+// stopFolding removes the waiting results of a cancelled job, or a portion of them. A retry of the job folds them.
+func (s *State) stopFolding(j *record.Job) {
+	if !j.FoldsInTurn() {
+		return
+	}
+	var keys []string
+	s.rec.Scan(record.OrderPrefix(j.ID), "", func(key string, value []byte) bool {
+		keys = append(keys, key)
+		if f := mustFinishedSpan(value); f.results {
+			delete(s.unfolded, f.task)
+			j.Waiting--
+			j.Folds--
+			s.entry.Spent[record.Cancelling] += record.TaskMemory
+			if t := s.Task(f.task); j.Counted() {
+				t.InputsDone = f.count // the task's record does not contain this number
+				if s.Level >= since.SpanlessFailures {
+					t.InputsDone = max(f.count, 1) // a task without a span has no count, but it has results
+				}
+				if s.Level >= since.WholeJobs && !s.unfinished.Has(j.ID, t) {
+					t.InputsDone = 0 // no failed input is left, see OnlyUnfolded
+				}
+				s.unfinished.Add(j, t, true)
+			}
+		}
+		return j.Waiting == 0 || s.mayDo(record.Cancelling)
+	})
+	for _, key := range keys {
+		s.rec.Delete(key)
+	}
+	s.jobs.Touch(j)
+	j.Progress.RetriedEnd = 0
+	if s.Level < since.WholeJobs {
+		j.FoldAt = record.LastPosition - 1 // a retry folds results as they come
+	}
+	delete(s.folding, j.ID)
+	if j.DropsResults(s.Level) || j.WantsDigest() {
+		s.folding[j.ID] = true
+	}
+}
+
+// A fold task takes the results of a batch in one transaction. If that fails, the task is divided, so that in the end
+// only single results fail. The attempt has no effect, and uses no retry.
+//
+// New tasks get the first results. The task itself keeps the last ones, because the farm keeps the results for as long as
+// it is live. It moves behind the new tasks, and so do the later fold tasks of the job.
+// All of them keep their places in the wait for a worker, see record/job_batch.go.
+
+// FoldIsGivenUp reports whether a task belongs to a broken fold, which would need a task for each result only to fail again. The task
+// then needs no division. It must not succeed either, because the size of batches would decide which results count.
+// A retry of the job tries each result. A retry of the task has its chance too, because the user may have mended the fold.
+func (s *State) FoldIsGivenUp(t *record.Task) bool {
+	if t.FoldOf == "" || s.Level < since.ResumedFolds {
+		return false
+	}
+	j := s.jobs.Open[t.Job]
+	isBroken := j != nil && j.Round == 0 && j.Folded == 0 && j.FoldFailed >= record.MaxVainFolds
+	isRetried := t.Failures == 0 && len(t.Earlier)+t.History.Outcomes() > 0
+	return isBroken && !isRetried
+}
+
+// dividesFold reports whether an attempt that ends with the given status divides a fold task.
+func (s *State) dividesFold(t *record.Task, status record.Status, parts []record.Part) bool {
+	switch {
+	case t.FoldOf == "" || len(parts) < 2 || len(parts) > record.MaxParts || s.Level < since.JobRules:
+		return false
+	case status != record.Failure && status != record.Permanent, t.Cancelling:
+		return false
+	case s.jobs.Open[t.Job] == nil || parts[0].ID != t.ID || len(s.tasks.ByID)+len(parts) > maxLive(s.Level):
+		return false
+	}
+	taken := map[string]bool{}
+	for i, p := range parts {
+		named := strings.HasPrefix(p.ID, t.FoldOf+"/") && record.IsFoldID(p.ID)
+		if len(p.Body) > record.MaxBodyBytes || i > 0 && (!named || taken[p.ID] || s.Task(p.ID) != nil) {
+			return false
+		}
+		taken[p.ID] = true
+	}
+	return true
+}
+
+// divideFold ends an attempt without effect, and queues the parts of its task.
+func (s *State) divideFold(t *record.Task, c *record.Complete, parts []record.Part) {
+	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
+	s.blocked.DropCondition(t)
+	s.requeueWithSuccessors(t)
+	s.setBody(t, parts[0].Body)
+	j := s.jobs.Open[t.Job]
+	behind := s.live.Where(func(x *record.Task) bool {
+		return x.Job == j.ID && x.FoldOf != "" && x.Order >= t.Order && x.State == record.Queued && !x.IsDelayed()
+	})
+	j.Folds += uint64(len(parts) - 1)
+	s.jobs.Touch(j)
+	for _, p := range parts[1:] {
+		n := s.copyTask(t, p.ID, p.Body)
+		inheritPlace(n, t, 0, s.Level)
+		s.addTask(n)
+	}
+	for _, x := range behind {
+		s.dequeue(x)
+		inheritPlace(x, x, 0, s.Level) // the new Order only moves it within its line
+		s.renew(x)
+		s.touch(x)
+		s.arrive(x)
+	}
+}

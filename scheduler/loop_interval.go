@@ -1,0 +1,536 @@
+package scheduler
+
+import (
+	"math"
+	"slices"
+
+	"farm/internal/base/wire"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// A simulation rewrites all its state in each round, and nobody waits for the middle rounds. So a loop
+// runs many rounds as a stretch, which is one transaction of its group. The
+// reports of a stretch carry messages and votes, but no items. The changes of each member stay on its
+// holder, as a draft, until a store commits all drafts together. No namespace ever rolls back.
+//
+//	         beginStretch             BeginStore            the last report          the last delta
+//	closed ───────────────▶ drafting ────────────▶ storing ─────────────────▶ committing ──────────▶ closed
+//	                           │                      │
+//	                           └──────▶ lost ◀────────┘  LoseStretch
+//	                                     └──▶ discarding ──▶ closed, and the loop is back at its stored round
+//
+// Many events can end a worker's process, and no rule depends on noticing them. Instead, the state counts
+// the accepted tasks of each member. An assignment names the stretch and that count, the worker compares
+// them with its process before any code runs, and the report names them again.
+//
+// StepProgress.Done counts only stored rounds. So an open stretch looks like one long round to the other
+// rules: its loop has neither succeeded nor stopped.
+//
+//	loops/interval.go  the default interval, and the fallback to ordinary rounds
+//	loop_interval.go     the store
+//	loops/interval.go   timers and other effects, which wait for the store
+//	loops/loss.go      losses
+//	loops/loss.go   the loop catches up to a task that has failed
+//	loops/drain.go       workers that leave on purpose
+//	loops/drain.go   commands that wait for a store
+//	loops/drain.go  rounds that such a worker would await in vain
+//	loops/layout.go   the holders of the members, and workers that join
+//	loop_interval.go  workers that are silent
+//	loops/interval.go      other work in a member
+//	loops/interval.go     the checks of commands and reports
+//	record/loop_interval.go    drafts that do not fit into a worker
+//	loop_interval.go    the record, and the queries
+//	loops/fastpath.go            rounds that run outside the log
+
+// beginStretch lets the next round of a loop begin a stretch, if it can.
+//
+// The first round is an ordinary one, and so is the first after a loss. So a loop gains a round between
+// any two losses, and the ordinary rules find a task that kills its worker, or a value that cannot be stored.
+func (s *State) beginStretch(x *loops.Step) {
+	h := &x.Stretch
+	lastRound := h.Wanted
+	if s.Level >= since.DefaultStretches {
+		h.Wanted = record.NoCause
+	}
+	if h.Every == 0 || !h.Proven {
+		return
+	}
+	cause := s.obstacleToStretch(x)
+	if cause == record.NoCause && x.MayGetEndingWorker(s.workers.List, s.moment()) {
+		cause = record.ByEndingWorker
+	}
+	if cause == record.NoCause && s.Level >= since.DefaultStretches {
+		cause = x.Fallback(lastRound, s.workers.List)
+	}
+	if cause != record.NoCause && lastRound == record.ByLongRound { // the store would not be early, so it needs no explanation
+		cause = record.ByLongRound
+	}
+	if cause != record.NoCause {
+		h.Explain(cause)
+		return
+	}
+	s.Order++
+	h.Number, h.Began, h.Wanted = s.Order, s.Clock, record.NoCause
+	h.Drafts = make([]uint64, len(x.Group))
+	h.Enter(record.Drafting)
+	s.steps.AddMembers(x)
+}
+
+// obstacleToStretch returns the reason why the next round of a loop must not run on drafts.
+func (s *State) obstacleToStretch(x *loops.Step) record.StoreCause {
+	if cause := s.holders.ThreatTo(x, &s.access, s.moment()); cause != record.NoCause {
+		return cause
+	}
+	if s.memoryIsFull() {
+		return record.ByFullMemory
+	}
+	if x.Stretch.Shortage.Lasts() {
+		return record.ByShortage
+	}
+	for _, name := range x.Group {
+		holder := s.holders.Of(name)
+		switch {
+		case s.steps.HasOtherWork(x, name, &s.namespaces, &s.latecomers):
+			return record.ByOtherWork
+		case s.DeploymentOf(name) != nil:
+			return record.ByDeployment
+		case holder == nil:
+		case x.EndsTooSoon(holder, s.moment()):
+			return record.ByEndingWorker
+		case s.Level >= since.PlannedEnds && holder.Drain:
+			return record.ByDrainingWorker
+		}
+	}
+	return x.Foothold.Wish(s.Clock)
+}
+
+// endDraftedRound follows a complete round of a stretch with the next one, or with the store.
+func (s *State) endDraftedRound(x *loops.Step) {
+	h := &x.Stretch
+	if h.IsIn(record.OpeningSprint) {
+		if s.holders.BeginSprint(x, &s.access.Tokens, s.Clock) {
+			s.emit(record.Effect{Kind: record.SprintBegan})
+		}
+		return
+	}
+	x.Wave = max(x.Wave, h.Sprint.Wave) // the next layout asks whether the round has sent messages
+	h.Sprint = record.Sprint{}
+	s.holders.MeasureRound(x, s.moment())
+	s.holders.JudgeRound(x, h.Pace.Elapsed(s.Clock), s.Level)
+	h.Pace.StopClock(s.Clock, &h.Pace.Round)
+	cause := h.Wanted
+	if cause == record.NoCause {
+		cause = s.obstacleToStretch(x)
+	}
+	h.Explain(cause)
+	isLast := x.StopsAfterRound() || x.Round >= x.LastOfStretch() || x.AllHaveVoted()
+	isDue := s.Clock >= h.DueAt()
+	if isLast || isDue || cause != record.NoCause {
+		s.steps.BeginStore(x, s.moment())
+		return
+	}
+	x.BeginRound(s.moment())
+	s.considerSprint(x)
+}
+
+// advanceStretch continues a store. It reports whether the rounds of the loop can go on in the log.
+func (s *State) advanceStretch(x *loops.Step) bool {
+	if x.Stretch.Phase == record.Storing {
+		s.advanceStore(x)
+	}
+	if x.Stretch.Phase == record.Committing {
+		s.advanceCommit(x)
+	}
+	return x.Stretch.Phase == record.Closed || (x.Stretch.Phase == record.Drafting && !x.Stretch.IsIn(record.Sprinting))
+}
+
+// applyToStretch deals with a report that ends a stretch, has effects to withhold, or is a part of a store.
+// n is the namespace in which its task has run, or nil.
+func (s *State) applyToStretch(t *record.Task, c *record.Complete, n *record.Namespace, v record.Verdict) (r record.Result, isDealtWith bool) {
+	s.steps.RecordShortage(t, c, s.moment())
+	s.steps.MeasureTask(t, c, s.blobs.Chunks, s.moment())
+	x := s.steps.StretchOf(t)
+	switch {
+	case x == nil:
+		return r, false
+	case s.holders.DropSpoilt(x, t, c, v.Checked, s.moment()):
+		return record.Refuse(record.Stale, "the stretch of task %s is lost", t.ID), true
+	case x.IsStoreTask(t):
+		s.acceptStore(x, t, c)
+	case v.Succeeds() && x.WithholdsEffects(t, c, s.moment()):
+		s.carryOutVerdict(t, n, s.steps.WithholdEffects(x, t, v, s.blobs.Chunks))
+	default:
+		return r, false
+	}
+	return record.Result{Code: record.OK, Order: t.Order}, true
+}
+
+// keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the draft.
+func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
+	s.steps.JudgeForSprint(t, c, s.Level)
+	x := s.steps.StretchOf(t)
+	if x == nil {
+		s.change(n, t, &c.Delta)
+		return
+	}
+	h := &x.Stretch
+	h.Drafts[x.Positions[t.Namespace]]++
+	if c.Files != nil { // frames and models should not wait for the interval
+		h.Want(record.ByFiles)
+	}
+}
+
+// placeOnDraft assigns the first task of a namespace with a draft to the holder. If that worker cannot
+// take it, the stretch is lost, and the result is false.
+func (s *State) placeOnDraft(n *record.Namespace, t *record.Task) bool {
+	holder := s.workers.Holder(n)
+	if s.Level >= since.RequestedStores && holder != nil && holder.Exclusive { // its suspect must end first
+		s.skip(t)
+		return true
+	}
+	if s.holders.TakesNextTask(t, s.moment()) && s.mayReceiveInputs(holder.Owner.(*record.Worker), t) {
+		s.assignMore(n)
+		return true
+	}
+	s.steps.LoseStretch(s.steps.StretchOf(t), loops.DescribeLostHolder(n.Name), s.Clock)
+	s.skip(t)
+	return false
+}
+
+// DraftOf returns the draft of a running task. It is zero for most tasks.
+func (s *State) DraftOf(t *record.Task) (d record.Draft) {
+	d.GuestSlots, d.StretchSlots = s.holders.Allowance(t)
+	x := s.steps.Of(t)
+	if x == nil || !x.Has(t.Namespace) {
+		return d
+	}
+	d.Lent = x.LentTo(t, s.tasks, s.Level)
+	h := &x.Stretch
+	w := s.workers.Get(t.Worker)
+	mayActOutside := h.Cadence.IsDefault && w != nil && t.CanActOutside(w)
+	if (h.Every != 0 && !mayActOutside) || h.IsOpen() {
+		d.Cell, d.FallsBack, d.IsDefault = x.Task, s.Level >= since.DefaultStretches, h.Cadence.IsDefault
+	}
+	if h.IsOpen() {
+		ahead := slices.Index(s.namespaces.GetOrEmpty(t.Namespace).Tasks, t) // these were assigned before it
+		d.Stretch, d.Stores = h.Number, x.IsStoreTask(t)
+		d.Count = h.Drafts[x.Positions[t.Namespace]] + uint64(max(ahead, 0))
+	}
+	if x.OpensSprint(t) {
+		d.OpensSprint = h.Sprint.Number
+	}
+	if x.ReportsSprint(t) {
+		d.ReportsSprint, d.LastWave = h.Sprint.Number, h.Sprint.Wave
+		d.Unheard = slices.Contains(h.Sprint.Unheard, t.Worker)
+	}
+	return d
+}
+
+// DraftHolder returns the worker whose draft of a namespace belongs to a stretch. It returns "" if that
+// stretch is not open.
+func (s *State) DraftHolder(namespace string, stretch uint64) string {
+	x := s.steps.Members[namespace]
+	if x == nil || x.Stretch.Number != stretch {
+		return ""
+	}
+	return s.namespaces.GetOrEmpty(namespace).Worker
+}
+
+// A store is one more wave. Each member gets a task that runs no code, and reports the draft as a delta.
+// The state checks that delta as usual, and keeps it in a record. The last report decides the store.
+//
+// Suppose that round 40 ends a stretch that began after round 10. The members then go from their content
+// after round 10 to their content after round 40, each in one version. A store can also come between two
+// waves, and the rest of that round is then ordinary.
+
+// advanceStore creates a portion of the store's tasks, and decides the store when all have succeeded.
+func (s *State) advanceStore(x *loops.Step) {
+	h := &x.Stretch
+	for h.Cursor < uint64(len(x.Group)) && s.mayDo(record.Stepping) {
+		task, r := s.partOf(x, int(h.Cursor))
+		task.ID = x.StoreID(int(h.Cursor))
+		if r.Code == record.OK && s.Task(task.ID) != nil {
+			r = record.Refuse(record.Conflict, "another task has the ID %s", task.ID)
+		}
+		if !s.steps.MayCreatePart(x, r, s.Clock) {
+			return
+		}
+		s.createPart(x, task)
+		h.Cursor++
+	}
+	if h.Cursor == uint64(len(x.Group)) && x.Parts == 0 {
+		s.decideStore(x)
+	}
+}
+
+// acceptStore keeps the checked delta of a store's task, and ends that task.
+func (s *State) acceptStore(x *loops.Step, t *record.Task, c *record.Complete) {
+	accepted := s.namespaces.Acceptance(t)
+	if !c.Delta.Empty() {
+		accepted.Version++ // the worker has it already, and dropStretch takes it back
+		for _, it := range c.Delta.Put {
+			s.blobs.Chunks.Pin(it.Manifest)
+		}
+		b := wire.AppendString([]byte{record.RecordVersion}, t.Namespace)
+		s.rec.Put(x.StagedKey(x.Positions[t.Namespace]), wire.AppendBytes(b, c.Delta.Encode()))
+	}
+	s.emit(accepted)
+	s.retention.Observer.Reported(t, c)
+	s.finish(t, record.Succeeded, nil)
+}
+
+// advanceCommit applies the deltas of a decided store, and then closes the stretch.
+func (s *State) advanceCommit(x *loops.Step) {
+	h := &x.Stretch
+	if s.mayDo(record.Reporting) {
+		s.applyStaged(x, loops.StorePortions*s.memory.Portion())
+	}
+	if h.Cursor < uint64(len(x.Group)) {
+		return
+	}
+	s.releaseMembers(x)
+	h.Enter(record.Closed)
+	if h.Pace.Since != 0 {
+		h.AdaptInterval(s.Clock - h.Pace.Since)
+	}
+	x.MeasureStore(s.moment())
+	h.Pace.StopClock(s.Clock, &h.Pace.Store)
+	if hasPaid := x.Round > x.Done+1; hasPaid && s.Level >= since.DefaultStretches {
+		h.Wanted = record.NoCause // so the next round begins a stretch
+	}
+	h.CatchUp.Setbacks -= min(h.CatchUp.Setbacks, 1)
+	h.Halvings -= min(h.Halvings, 1)
+	h.InRow = 0
+	s.steps.StoreRounds(x, x.Round-1, s.moment()) // advanceLoop adds the present round if it is complete
+}
+
+// applyStaged applies further deltas of a decided store, until they have changed so many bytes.
+func (s *State) applyStaged(x *loops.Step, limit uint64) {
+	h, before := &x.Stretch, s.namespaces.ChangedBytes
+	defer s.spendBytes(record.Reporting, before)
+	for h.Cursor < uint64(len(x.Group)) && s.namespaces.ChangedBytes-before < limit {
+		position := int(h.Cursor)
+		// The history and the trail name the last part as the author.
+		author := &record.Task{ID: x.PartID(x.Round, position), Namespace: x.Group[position], Kind: record.Run, By: x.By}
+		author.EnsureOptions().Step = x.NewLink(0, h.Cursor, 0)
+		s.steps.TakeStaged(x, position, s.blobs.Chunks, func(c *record.Delta) { s.change(s.namespaces.Get(author.Namespace), author, c) })
+		s.retention.ForgetPart(x, x.Done, position, s.moment())
+		h.Cursor++
+	}
+}
+
+// storeEveryAllowed checks OpenStep.StoreEvery for a loop with the given part.
+func storeEveryAllowed(c *record.OpenStep, part *record.Submit, level uint64) record.Result {
+	if c.StoreEvery == 0 {
+		return record.Result{Code: record.OK}
+	}
+	switch {
+	case level < since.StoredStretches:
+		return record.Refuse(record.Invalid, "--store-every (StoreEvery) needs feature level %d", since.StoredStretches)
+	case c.Rounds == 0:
+		return record.Refuse(record.Invalid, "--store-every (StoreEvery) needs --rounds (Rounds)")
+	case c.StoreEvery < 0 || c.StoreEvery > record.MaxStoreEvery:
+		return record.Refuse(record.Invalid, "--store-every (StoreEvery) must be positive, and at most %d hours", record.MaxStoreEvery/record.Second/3600)
+	}
+	o := part.AsStepTask().Options
+	switch {
+	case record.ActsOutside(o.Needs):
+		return record.Refuse(record.Invalid, "with --store-every (StoreEvery) rounds can repeat, so they get no grant for the network or for writing: "+
+			"leave out one of the two, or keep the files that the rounds create")
+	case level >= since.DefaultStretches: // such loops have ordinary rounds, see mayRepeat
+	case len(o.Imports()) > 0:
+		return record.Refuse(record.Invalid, "a loop with --store-every (StoreEvery) cannot import namespaces: send messages, or leave out the flag")
+	case o.FailAfterLosses > 0:
+		return record.Refuse(record.Invalid, "with --store-every (StoreEvery) rounds repeat after each loss, so the losses can have no limit")
+	}
+	return record.Result{Code: record.OK}
+}
+
+// decideStore commits a stretch whose members have all reported their drafts, and lets its effects begin.
+//
+// Other work may have taken an ID or used up a limit since their reports. Their senders would then have
+// failed, but the drafts have their changes. So the loop repeats that round as an ordinary one.
+func (s *State) decideStore(x *loops.Step) {
+	list, b := s.steps.TakeEffects(x, s.blobs.Chunks), s.newBatch()
+	children := make([][]*record.Submit, len(list))
+	for i, e := range list {
+		submits, r := s.retention.TiedSubmits(e.Sender, e.Report, s.Level)
+		if r.Code == record.OK {
+			children[i], r = b.admit(e.Sender, submits)
+		}
+		if r.Code != record.OK {
+			s.steps.RepeatRound(x, x.Round, s.Clock)
+			return
+		}
+	}
+	x.Stretch.Enter(record.Committing)
+	for i, e := range list {
+		s.createSubtasks(e.Sender, e.Report, children[i])
+		if e.Report.Removes {
+			s.followOwnRemoval(e.Sender)
+			s.removeOwnNamespace(e.Sender)
+		}
+	}
+}
+
+// releaseMembers lets other tasks into the group of a stretch that ends.
+func (s *State) releaseMembers(x *loops.Step) {
+	x.Stretch.Drafts = nil
+	for _, name := range x.Group {
+		delete(s.steps.Members, name)
+		s.latecomers.MarkChanged(name)
+		if n := s.namespaces.Get(name); n != nil {
+			s.removeIfUnused(n)
+		}
+	}
+}
+
+// makeRoomInMember ends the stretch of a namespace before another task than the loop's joins its line.
+func (s *State) makeRoomInMember(n *record.Namespace, t *record.Task) {
+	x := s.steps.Members[n.Name]
+	switch {
+	case x == nil || x == s.steps.Of(t):
+	case x.Stretch.Phase == record.Committing:
+		s.applyStaged(x, math.MaxUint64)
+		s.steps.Changed(x, s.Clock)
+	case s.Level >= since.RequestedStores && !slices.Contains(t.OrderedLines(), n.Name): // it only reads the last store
+	default:
+		s.steps.LoseStretch(x, "task "+t.ID+" needed namespace "+n.Name+" at once", s.Clock)
+	}
+}
+
+// conflict is Store.Conflict, but also returns a written namespace that has a draft.
+func (s *State) conflict(t *record.Task, a *record.Access) string {
+	for i := range a.Writes {
+		name := a.Writes[i].Namespace
+		if s.steps.Members[name] != nil && s.namespaces.Head(name) != t {
+			return name
+		}
+	}
+	return s.namespaces.Conflict(t, a)
+}
+
+// assignBound assigns the bound candidates that can start. It reports whether it has lost a stretch.
+func (s *State) assignBound() (hasLost bool) {
+	for _, t := range s.holders.TakeBound(s.Level) {
+		farmAllows := s.assignsTasks() || (s.holders.PassesFullDisks(s.Level) && !s.pause.on)
+		queueAllows := s.placement.IsWithinLimits(&t.Placing) || s.holders.PassesQueue(t, s.Level)
+		if !farmAllows || !queueAllows || s.mustHold(t) {
+			s.holders.FollowCandidate(t, s.Level)
+			continue
+		}
+		s.placement.Dequeue(&t.Placing)
+		hasLost = !s.placeOnDraft(s.namespaces.Get(t.Namespace), t) || hasLost
+	}
+	return hasLost
+}
+
+// UnstoredDrafts returns the number of namespaces that a worker must still store before it can end
+// without a loss. It is 0 at the feature levels at which a drain is a loss anyway. It leaves out the
+// rounds that a paused queue holds up, because whoever has paused it may resume it only after the drain.
+func (s *State) UnstoredDrafts(w *record.Worker) (count int) {
+	if s.Level < since.PlannedEnds {
+		return 0
+	}
+	for _, x := range s.steps.Loops {
+		if !s.holders.IsHeldByPause(x, s.Level) {
+			count += s.holders.DraftsOn(x, w)
+		}
+	}
+	return count
+}
+
+// StoresBefore returns the stores that must precede a command. nil stands for the stop of a node.
+func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
+	concerns := s.holders.ConcernOf(c, &s.access.Tokens)
+	if s.Level < since.RequestedStores || concerns == nil {
+		return n
+	}
+	for _, x := range s.steps.Loops {
+		if !x.MayDraft() || !concerns(x) {
+			continue
+		}
+		n.Loops = append(n.Loops, x.ID)
+		if !n.HasRounds && s.holders.CanStillStore(x) {
+			n.Awaited, n.Storing = x.ID, x.Stretch.Phase == record.Storing
+			n.HasRounds = x.HasUnstoredRounds() || x.Stretch.IsIn(record.Sprinting) // the log lags behind a sprint
+		}
+	}
+	return n
+}
+
+// revokeStretch takes the drafts of a lost stretch from their workers. Each member gets a new epoch
+// with its next task. A holder that has reported its draft has a version that will get other content.
+func (s *State) revokeStretch(x *loops.Step) {
+	x.Stretch.Enter(record.Discarding)
+	if p := &x.Stretch.Sprint; p.Phase != record.NoSprint {
+		s.emit(record.Effect{Kind: record.SprintDropped, Version: p.Number})
+		*p = record.Sprint{}
+	}
+	for _, name := range x.Group {
+		n := s.namespaces.Get(name)
+		if n == nil {
+			continue
+		}
+		forget := record.Effect{Kind: record.NamespaceRemoved, Namespace: name, Worker: n.Worker, Incarnation: n.Incarnation}
+		s.revokeNamespace(n)
+		s.emit(forget)
+	}
+	s.releaseMembers(x)
+}
+
+// dropStretch removes a portion of the tasks and deltas of a lost stretch. After the last portion,
+// the loop is at the end of its stored round.
+func (s *State) dropStretch(x *loops.Step) {
+	h := &x.Stretch
+	for _, t := range slices.Backward(s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x })) {
+		if !s.mayDo(record.Stepping) {
+			return
+		}
+		s.entry.Spend(record.Stepping, t)
+		s.cancelTask(t)
+	}
+	for ; h.Cursor < uint64(len(x.Group)); h.Cursor++ {
+		if !s.mayDo(record.Stepping) {
+			return
+		}
+		s.steps.TakeStaged(x, int(h.Cursor), s.blobs.Chunks, func(c *record.Delta) { s.entry.Spent[record.Stepping] += uint64(c.Size()) })
+		s.entry.Spent[record.Stepping] += record.RecordBytes
+		for round := max(x.Round-1, x.Done+1); round <= x.Round; round++ {
+			s.retention.ForgetPart(x, round, int(h.Cursor), s.moment())
+		}
+	}
+	s.steps.TakeEffects(x, s.blobs.Chunks)
+	s.Order++
+	h.RenamedAfter, h.KeptSuffix, h.Suffix = x.Done, x.SuffixOf(x.Done), s.Order
+	h.Proven = x.IsCatchingUp() && h.InRow == 0 // an ordinary round could fail halfway
+	h.Pace.Since = 0
+	h.Enter(record.Closed)
+	s.steps.JournalDropped(x, x.Done, s.Level)
+	x.Round, x.Created = x.Done, uint64(len(x.Group))
+	x.Refusal, x.Refused, x.Stalled = "", false, nil
+}
+
+// The loss of a draft costs all rounds of its stretch, however young the running attempts are. So from the
+// level AwaitedStretches on, the farm waits for the stretches of a silent worker as for long attempts
+// (worker_loss.go). Such an AwaitedAttempt has the ID of the loop, and the number 0.
+//
+// The worker keeps all attempts of an awaited stretch, and gets the next tasks of its drafts like a
+// draining worker (loops/drain.go). It receives them when it connects again.
+
+// StretchesOn returns the loops that would lose rounds with a worker, with the log times at which their
+// stretches have begun. It returns nil at the feature levels at which the farm does not wait for them.
+func (s *State) StretchesOn(w *record.Worker) map[string]int64 {
+	if s.Level < since.AwaitedStretches {
+		return nil
+	}
+	began := map[string]int64{}
+	for _, x := range s.steps.Loops {
+		if s.holders.DraftsOn(x, w) > 0 {
+			began[x.ID] = x.Stretch.Began
+		}
+	}
+	return began
+}

@@ -1,0 +1,204 @@
+package record
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
+	"farm/scheduler/since"
+)
+
+// Limits of tokens.
+const (
+	MaxTokens        = 10_000
+	MaxTokenName     = 32 // bytes
+	MaxPatterns      = 32 // patterns of each kind in one token
+	MaxTokenLifetime = 100 * 366 * 24 * 3600 * Second
+	// ExpiredTokenRetention is the time for which an expired token stays at least, so that its
+	// users learn why the farm refuses them.
+	ExpiredTokenRetention = 30 * 24 * 3600 * Second
+)
+
+// Fingerprint is the SHA-256 hash of a public key.
+type Fingerprint = [32]byte
+
+func readFingerprint(r *wire.Reader) Fingerprint { return Fingerprint(r.Fixed(len(Fingerprint{}))) }
+
+// Token contains the rights of the client that has a certain key. The state never changes a Token,
+// so callers may keep it.
+type Token struct {
+	ID string // see TokenID
+	Grant
+	Created    int64  // log time
+	Expires    int64  // log time; 0: never
+	By         string // token that created this one
+	Generation uint64 // generation of the authority that the bearer trusts, see Trust
+	Used       bool   // a node has joined with it
+
+	Predecessors []string // revoked tokens whose work it has inherited, see handOvers
+}
+
+// Grant contains the settings of a token.
+type Grant struct {
+	Name string
+	Key  Fingerprint
+	Role Role
+	// The token applies to the names that match one of these patterns. In a pattern, '*' stands
+	// for any text. With RoleCall, Handlers has the patterns of methods.
+	Namespaces, Queues, Handlers []string
+	Once                         bool // only one node can join with it
+	// Allow has the sorted names of the kinds of work that the token may start although they need an
+	// allowance. It needs the level StatedKinds.
+	Allow []string
+}
+
+// TokenID returns the public ID of a token, such as "alice.3f9a12c4".
+func TokenID(name string, key Fingerprint) string { return names.TokenID(name, key) }
+
+// CreateToken creates a token.
+type CreateToken struct {
+	Grant
+	Lifetime int64 // nanoseconds; 0: the token never expires
+}
+
+// RemoveToken revokes a token.
+type RemoveToken struct{ ID string }
+
+// AppendTo implements Command.
+func (c *CreateToken) AppendTo(b []byte) []byte {
+	if len(c.Allow) == 0 {
+		return wire.AppendInt(c.Grant.Append(append(b, cmdCreateToken)), c.Lifetime)
+	}
+	return AppendStrings(wire.AppendInt(c.Grant.Append(append(b, cmdCreateAllowed)), c.Lifetime), c.Allow)
+}
+
+// AppendTo implements Command.
+func (c *RemoveToken) AppendTo(b []byte) []byte {
+	return wire.AppendString(append(b, cmdRemoveToken), c.ID)
+}
+
+func (g *Grant) Append(b []byte) []byte {
+	b = append(wire.AppendString(b, g.Name), g.Key[:]...)
+	b = wire.AppendString(b, string(g.Role))
+	b = AppendStrings(AppendStrings(AppendStrings(b, g.Namespaces), g.Queues), g.Handlers)
+	return wire.AppendBool(b, g.Once)
+}
+
+func ReadGrant(r *wire.Reader) Grant {
+	return Grant{r.String(), readFingerprint(r), Role(r.String()), ReadStrings(r), ReadStrings(r), ReadStrings(r), r.Bool(), nil}
+}
+
+// Check checks the settings without the state.
+func (g *Grant) Check(level uint64) Result {
+	switch {
+	case !ValidName(g.Name) || len(g.Name) > MaxTokenName:
+		return Refuse(Invalid, "%.100q is not a valid name of a token: use 1 to %d letters, digits, '.', '_' and '-'", g.Name, MaxTokenName)
+	case g.Role.rights() == 0:
+		return Refuse(Invalid, "there is no role %.100q: use read, run, work, admin or node", g.Role)
+	case g.Once && g.Role != RoleNode:
+		return Refuse(Invalid, "only a token for nodes can be limited to one use")
+	case g.Role == RoleNode && len(g.Namespaces)+len(g.Queues)+len(g.Handlers) > 0:
+		return Refuse(Invalid, "a token for nodes cannot have patterns, because each node has all data")
+	case g.Role == RoleWork && !MatchesAll(g.Queues), g.Role == RoleWork && len(g.Namespaces) > 0 && level < since.WorkNamespaces:
+		return Refuse(Invalid, "a token with the role work can only have patterns of handlers, because a worker serves its handlers in all queues")
+	case g.Role == RoleWorker && len(g.Namespaces) == 0:
+		return Refuse(Invalid, "a token with the role worker needs a pattern of namespaces")
+	case max(len(g.Namespaces), len(g.Queues), len(g.Handlers)) > MaxPatterns:
+		return Refuse(Limit, "a token can have at most %d patterns of each kind", MaxPatterns)
+	}
+	for i, name := range g.Allow {
+		switch {
+		case g.Role.rights()&(MayRun|MayWork) == 0:
+			return Refuse(Invalid, "a token with the role %s starts no work, so it cannot have an allowance", g.Role)
+		case kinds.Of(name, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= name:
+			return Refuse(Invalid, "a token cannot have an allowance for %.64q: use command and program, sorted, each once", name)
+		}
+	}
+	for _, p := range slices.Concat(g.Namespaces, g.Queues, g.Handlers) {
+		if !ValidName(strings.ReplaceAll(p, "*", "x")) {
+			return Refuse(Invalid, "%.200q is not a valid pattern: use a name, with '*' for any text", p)
+		}
+	}
+	return Result{Code: OK}
+}
+
+// Describe returns the role, the allowances and the patterns in words.
+func (g *Grant) Describe() string {
+	role := string(g.Role)
+	for _, name := range g.Allow {
+		role += ", allows " + kinds.Name(name).Plural()
+	}
+	if g.Role == RoleCall {
+		return fmt.Sprintf("role call, namespaces %v, queues %v, methods %v", g.Namespaces, g.Queues, g.Handlers)
+	}
+	if g.Role == RoleNode || g.Unrestricted() {
+		return "role " + role
+	}
+	return fmt.Sprintf("role %s, namespaces %v, queues %v, handlers %v", role, g.Namespaces, g.Queues, g.Handlers)
+}
+
+// Expired reports whether the token has expired at a log time.
+func (t *Token) Expired(now int64) bool { return t.Expires != 0 && now >= t.Expires }
+
+// NodePrefix begins the token ID of a client call that was made with the key of a node. The ID of the
+// node follows. Such a client call has all rights.
+const NodePrefix = "node:"
+
+// ownedVersion is the format of a task, job, schedule or queue that a token has requested. The ID
+// of the token follows, and then a record of any other format.
+const ownedVersion = 32
+
+// AppendOwner begins a record with the token that has requested it, if there is one.
+func AppendOwner(b []byte, by string) []byte {
+	if by == "" {
+		return b
+	}
+	return wire.AppendString(append(b, ownedVersion), by)
+}
+
+// ReadOwner reads the result of AppendOwner, and the format of the record that follows.
+func ReadOwner(r *wire.Reader) (by string, format byte) {
+	format = r.Byte()
+	if format != ownedVersion {
+		return "", format
+	}
+	return r.String(), r.Byte()
+}
+
+// RenewedLifetime is the time for which a token is valid after a renewal.
+const RenewedLifetime = 5 * 60 * Second
+
+// RenewToken lets a token expire after RenewedLifetime. It needs the level RenewedTokens.
+type RenewToken struct{ ID string }
+
+// AppendTo implements Command.
+func (c *RenewToken) AppendTo(b []byte) []byte {
+	return wire.AppendString(append(b, cmdRenewToken), c.ID)
+}
+
+// Renewable reports whether the creator of a token can renew it at a log time.
+func (t *Token) Renewable(now int64) bool {
+	return t.Role == RoleWorker && t.Expires != 0 && t.Expires <= now+RenewedLifetime
+}
+
+// Describe lists the settings that the command changes.
+func (c *SetQueue) Describe() string {
+	var words []string
+	if c.Paused != nil {
+		words = append(words, fmt.Sprintf("paused=%t", *c.Paused))
+	}
+	limits := func(prefix string, concurrency *uint32, rate *Rate) {
+		if concurrency != nil {
+			words = append(words, fmt.Sprintf("%sconcurrency=%d", prefix, *concurrency))
+		}
+		if rate != nil {
+			words = append(words, fmt.Sprintf("%srate=%d/%dms %[1]sburst=%[4]d", prefix, rate.Count, rate.Period/(Second/1000), rate.Burst))
+		}
+	}
+	limits("", c.Concurrency, c.Rate)
+	limits("key-", c.KeyConcurrency, c.KeyRate)
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,293 @@
+package record
+
+import (
+	"encoding/binary"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/scheduler/since"
+)
+
+// BeginState is the state of the task that begins the fold of a job.
+type BeginState uint8
+
+// The values of BeginState.
+const (
+	BeginDone BeginState = iota // the task has succeeded, or the job has none
+	BeginLive
+	BeginFailed
+	BeginCancelled
+)
+
+// LacksBegin reports whether the task that begins the fold has ended without success.
+func (j *Job) LacksBegin() bool { return j.Begin == BeginFailed || j.Begin == BeginCancelled }
+
+// FoldID returns the ID of the fold task for a task. Clients cannot use such an ID, because
+// their names have no '/'.
+func FoldID(id string) string { return id + "/fold" }
+
+func IsFoldID(id string) bool { return strings.HasSuffix(id, FoldID("")) }
+
+// maxLearnedVariables is the number of variables up to which a job adds those that its fold changes to FoldGuard.Variables.
+const maxLearnedVariables = 256
+
+// GuardedVersion is the mark before the rest of the record of a job with a FoldGuard.
+const GuardedVersion = 61
+
+// VariablePrefix begins the key of an item that is a variable.
+const VariablePrefix = "v/"
+
+// Disturbance is the reason why the total of a fold is wrong. The zero value means that there is none.
+type Disturbance struct {
+	Job     string // other job that has changed the variables
+	Removed bool   // the namespace was removed
+}
+
+// FoldGuard is what a job knows about the variables of its fold.
+type FoldGuard struct {
+	Disturbance
+
+	Variables []string // sorted
+	Fresh     bool     // the job has reset them
+	Since     uint64   // seq of its last task in the namespace, or 0
+	Version   uint64   // of the namespace after the last change by its fold, or 0
+}
+
+// Disturbed reports whether the total of the job's fold is known to be wrong.
+func (j *Job) Disturbed() bool { return j.Guard != nil && j.Guard.Disturbance != Disturbance{} }
+
+func (g *FoldGuard) append(b []byte) []byte {
+	if g == nil {
+		return b
+	}
+	b = wire.AppendBool(wire.AppendString(append(b, GuardedVersion), g.Job), g.Removed)
+	b = wire.AppendBool(AppendStrings(b, g.Variables), g.Fresh)
+	return wire.AppendUint(wire.AppendUint(b, g.Since), g.Version)
+}
+
+// decodeGuarded decodes the variables of a fold, and the OpenJob to which they belong.
+func decodeGuarded(r *wire.Reader) (Command, error) {
+	variables, t := ReadStrings(r), r.Byte()
+	if t != cmdOpenJob && t != cmdOpenOrdered && t != cmdJobWork {
+		return nil, wire.ErrCorrupt
+	}
+	cmd, err := DecodeCommandOfType(r, t)
+	if err != nil {
+		return nil, err
+	}
+	c := cmd.(*OpenJob)
+	c.Guarded, c.Variables = true, variables
+	return c, nil
+}
+
+// Begin records the task that has reset the variables. g can be nil.
+func (g *FoldGuard) Begin(t *Task) {
+	if g != nil {
+		g.Fresh, g.Since = true, t.Seq
+	}
+}
+
+// Learn adds variables that the fold has changed.
+func (g *FoldGuard) Learn(variables []string) {
+	for _, name := range variables {
+		i, known := slices.BinarySearch(g.Variables, name)
+		if !known && len(g.Variables) < maxLearnedVariables {
+			g.Variables = slices.Insert(g.Variables, i, name)
+		}
+	}
+}
+
+// JobChange identifies a change of a variable by a job.
+type JobChange struct {
+	Job string
+	Seq uint64
+}
+
+// VariableUse is the record of a variable that jobs have changed.
+type VariableUse struct{ Newest, Reset JobChange }
+
+// OwnDelta returns the change that a report makes to the namespace of its task.
+func (c *Complete) OwnDelta(t *Task) *Delta {
+	if c.Access != nil {
+		for i := range c.Access.Writes {
+			if w := &c.Access.Writes[i]; w.Namespace == t.Namespace {
+				return &w.Delta
+			}
+		}
+	}
+	return &c.Delta
+}
+
+// MaxPosition is the greatest position of an input.
+const MaxPosition = 1 << 62
+
+// LastPosition is the first position for results that are folded last.
+const LastPosition = 1 << 63
+
+// Span is a range of inputs of a job.
+type Span struct{ First, Count uint64 }
+
+// Span returns the inputs of a task in an ordered job, or from the level JobRules in any map. It is empty for other tasks.
+func (t *Task) Span() Span {
+	if t.Options == nil {
+		return Span{}
+	}
+	return t.Options.Span
+}
+
+func OrderPrefix(job string) string { return "o/" + job + "/" }
+
+func OrderKey(job string, position uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(OrderPrefix(job)), position))
+}
+
+// FoldsInTurn reports whether results wait in records before they get fold tasks. In a job that is not ordered they wait
+// only for the task that begins the fold.
+func (j *Job) FoldsInTurn() bool { return j.Ordered || j.Begin != BeginDone || j.Waiting > 0 }
+
+// NextFinished returns the record of the next task in the order of inputs, or nil if that task
+// has not finished. If no more inputs can come, it returns the first remaining record.
+func (j *Job) NextFinished(rec Records, level uint64) (key string, b []byte) {
+	if j.holdsFold(level) {
+		return "", nil
+	}
+	key, b = passedRecord(rec, j)
+	if b == nil {
+		key = OrderKey(j.ID, j.FoldAt)
+		b = rec.Get(key)
+	}
+	if j.Ordered && j.Stop.Reached && PositionOf(key) > j.Stop.At {
+		return "", nil
+	}
+	if b != nil {
+		return key, b
+	}
+	if j.Ordered && (!j.Sealed || j.Stop.Reached || j.FoldAt < j.Inputs && j.Succeeded+j.Failed < j.Total) {
+		return "", nil
+	}
+	return firstFinished(rec, j)
+}
+
+// holdsFold reports whether the job must not fold its next result: the fold has not begun, or retried inputs still run
+// that may come before that result, or may stop the job there.
+func (j *Job) holdsFold(level uint64) bool {
+	mayStop := j.Ordered && j.Stop.After > 0
+	awaitsRetried := j.Stop.Retried > 0 && (mayStop || j.KeepsPositions(level))
+	return j.Begin != BeginDone || awaitsRetried || j.DropsResults(level)
+}
+
+// DropsResults reports whether stopFolding has left some waiting results to later entries.
+func (j *Job) DropsResults(level uint64) bool {
+	return level >= since.Portions && j.Cancelled && j.Waiting > 0
+}
+
+// FoldTasks returns the number of fold tasks that are not final.
+func (j *Job) FoldTasks() uint64 { return j.Folds - j.Waiting - j.Folded - j.FoldFailed }
+
+// After a retry, an ordered job goes on with the first input whose result it has not folded. A task that replaces a failed
+// input stores its result at the position of that input, which can be behind Job.FoldAt. The fold waits until all such
+// tasks have ended, and then takes the records behind FoldAt first.
+//
+// So a job that has stopped at a failure folds in the order of its inputs. If the fold had already taken results beyond a
+// failed input, that order is lost, and the job records the fact.
+
+// FoldProgressVersion is the mark before the rest of the record of a job with a FoldProgress.
+const FoldProgressVersion = 62
+
+// FoldProgress is what an ordered job knows about the order of its fold, besides Job.FoldAt.
+type FoldProgress struct {
+	// OutOfOrder is set if the fold has taken a result before an earlier one, or will have when all inputs have results.
+	OutOfOrder bool
+
+	RetriedEnd uint64 // position behind the waiting records of retried inputs; 0 if there are none
+	// The furthest fold task that has succeeded belongs to the batch that begins at this position. part is its LastFolded.
+	Batch, Part uint64
+}
+
+func (p FoldProgress) append(b []byte) []byte {
+	if p == (FoldProgress{}) {
+		return b
+	}
+	b = wire.AppendUint(wire.AppendBool(append(b, FoldProgressVersion), p.OutOfOrder), p.RetriedEnd)
+	return wire.AppendUint(wire.AppendUint(b, p.Batch), p.Part)
+}
+
+// KeepsPositions reports whether the retried inputs of the job keep their turn in its fold.
+func (j *Job) KeepsPositions(level uint64) bool { return j.Ordered && level >= since.ResumedFolds }
+
+// TurnOf returns the inputs at whose position the fold of an ordered job takes the results of a task. It is empty if the task has no turn.
+func (j *Job) TurnOf(t *Task, level uint64) Span {
+	if j.KeepsPositions(level) && t.Span().Count == 0 {
+		return t.RetriedInput()
+	}
+	return t.Span()
+}
+
+// PositionOf returns the position in the key of a finishedSpan.
+func PositionOf(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
+
+// firstFinished returns the waiting record of a job that has the lowest position, or nil.
+func firstFinished(rec Records, j *Job) (key string, b []byte) {
+	rec.Scan(OrderPrefix(j.ID), "", func(k string, value []byte) bool {
+		key, b = k, value
+		return false
+	})
+	return key, b
+}
+
+// passedRecord returns the first waiting record if the fold has already passed its position, and otherwise nil.
+func passedRecord(rec Records, j *Job) (key string, b []byte) {
+	if j.Progress.RetriedEnd == 0 {
+		return "", nil
+	}
+	key, b = firstFinished(rec, j)
+	if b == nil || PositionOf(key) >= j.FoldAt {
+		return "", nil
+	}
+	return key, b
+}
+
+// RecordFolded records the success of a fold task that had results.
+func (j *Job) RecordFolded(t *Task, level uint64) {
+	if !j.KeepsPositions(level) {
+		return
+	}
+	batch, ok := FirstInputOf(t.FoldOf, j.ID)
+	if !ok || t.Depth > 0 { // a task that has joined the job has no position
+		return
+	}
+	p, part := &j.Progress, LastFolded(t)
+	if batch < p.Batch || (batch == p.Batch && part < p.Part) {
+		p.OutOfOrder = true
+		return
+	}
+	p.Batch, p.Part = batch, part
+}
+
+// RecordFailedInputs records a batch of n inputs that ends with results and failures. A fold takes all results of a task
+// together, so an input that has failed before one of them loses its turn.
+func (j *Job) RecordFailedInputs(indexes []uint32, n, level uint64) {
+	if len(indexes) == 0 || !j.KeepsPositions(level) {
+		return
+	}
+	if uint64(indexes[0])+uint64(len(indexes)) < n {
+		j.Progress.OutOfOrder = true
+	}
+}
+
+// MaxVainFolds is the number of results for which a fold can fail before its first success.
+const MaxVainFolds = 1000
+
+// LastFolded orders the fold tasks of one batch. The ID of a part ends with "/FIRST-LAST/fold", which are indexes in the
+// batch, and LAST stays true if the part is divided again. The original task comes after all parts.
+func LastFolded(t *Task) uint64 {
+	_, last, _ := strings.Cut(strings.TrimPrefix(t.ID, t.FoldOf), "-")
+	last, _, _ = strings.Cut(last, "/")
+	index, err := strconv.ParseUint(last, 10, 64)
+	if err != nil {
+		return LastPosition
+	}
+	return index
+}

@@ -1,0 +1,251 @@
+package record
+
+import (
+	"cmp"
+
+	"farm/internal/base/wire"
+	"farm/scheduler/since"
+)
+
+// Replace is a step in the retry of a job. It replaces a task that did not succeed by new
+// tasks, one for each input without a result. The old task keeps its outcome, but the job
+// does not count it. If results of the old task are not folded yet, Replace also creates the
+// fold task. A task with many inputs needs several commands, and the last one has Last set.
+//
+// Round is the number of the retry. Its first Replace opens the job again, and determines the
+// tasks that it can replace: those that had failed by then. A repeated client call therefore
+// continues the same retry.
+//
+// The retry of a cancelled job has two further steps, see scheduler/job_retry.go.
+type Replace struct {
+	Job   string
+	Round uint64
+	Task  string
+	Items []Replacement
+	Last  bool
+	// CPUs and Memory, unless they are 0, replace the requirements of the task in its Items. They need the
+	// level Resources.
+	CPUs   uint32
+	Memory int64
+	// Timeout, unless it is 0, replaces the timeout of the task in its Items. Checkpoints is empty, or has for each item
+	// the index of the task's input whose checkpoint it takes over. Both need the level ContinuedRetries. From the level
+	// RaisedLimits on, Timeout also applies to a cancelled task that runs again as it is.
+	Timeout     int64
+	Checkpoints []uint32
+}
+
+// Replacement is a task that replaces another one. It has the same options.
+type Replacement struct {
+	ID   string // ID of the job, a '/' and more; clients cannot use such IDs
+	Body []byte
+}
+
+// MaxReplacements is the number of tasks in one Replace.
+const MaxReplacements = 1024
+
+// AppendTo implements Command.
+func (c *Replace) AppendTo(b []byte) []byte {
+	b = c.appendContinued(b)
+	if c.Resizes() {
+		b = wire.AppendInt(wire.AppendUint(append(b, cmdResized), uint64(c.CPUs)), c.Memory)
+	}
+	b = wire.AppendString(append(b, CmdReplace), c.Job)
+	b = wire.AppendUint(b, c.Round)
+	b = wire.AppendString(b, c.Task)
+	b = wire.AppendBool(b, c.Last)
+	b = wire.AppendUint(b, uint64(len(c.Items)))
+	for _, it := range c.Items {
+		b = wire.AppendBytes(wire.AppendString(b, it.ID), it.Body)
+	}
+	return b
+}
+
+func readReplace(r *wire.Reader) *Replace {
+	c := &Replace{Job: r.String(), Round: r.Uint(), Task: r.String(), Last: r.Bool()}
+	for range r.Count() {
+		c.Items = append(c.Items, Replacement{r.String(), r.Bytes()})
+	}
+	return c
+}
+
+// appendCount appends a number of inputs before the command to which it belongs.
+func appendCount(b []byte, n uint64) []byte {
+	if n == 0 {
+		return b
+	}
+	return wire.AppendUint(append(b, CmdCounted), n)
+}
+
+// decodeCounted decodes a number of inputs and the command to which it belongs.
+func decodeCounted(r *wire.Reader) (Command, error) {
+	n, t := r.Uint(), r.Byte()
+	if n == 0 || t == CmdCounted || t == cmdParts || t == cmdConditioned || t == cmdFollowing {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := DecodeCommandOfType(r, t)
+	if err != nil {
+		return nil, err
+	}
+	switch c := c.(type) {
+	case *Submit:
+		c.Inputs = n
+	case *Complete:
+		c.InputsDone = n
+	case *SealJob:
+		c.Inputs = n
+	default:
+		return nil, wire.ErrCorrupt
+	}
+	return c, nil
+}
+
+// ---- unfinished tasks of a job ----
+
+// Unfinished is a task of a job that a retry must replace, or whose results are not folded yet.
+type Unfinished struct {
+	Order uint64 // Task.Order
+	Task  string
+	Owed  bool // its results are not folded yet
+	Part  bool // it failed, but some of its inputs have results
+}
+
+func (u Unfinished) HasResults() bool { return u.Part || u.Owed }
+
+// Replaces reports whether a task with the ID of a replacement comes from a retry of old, so that the
+// command is a repetition.
+func (t *Task) Replaces(old *Task) bool { return t.Job == old.Job && t.Order > old.Order }
+
+// InputEnd tells whether a job has received the end of its input.
+type InputEnd uint8
+
+// The values of InputEnd.
+const (
+	EndUnknown InputEnd = iota // the job is not cancelled, or it was cancelled below the level WholeJobs
+	EndReceived
+	EndMissing
+)
+
+// LacksEnd reports whether the job may have further inputs that it has not received.
+func (j *Job) LacksEnd() bool { return !j.Sealed || j.Cancelled && j.AtCancel != EndReceived }
+
+// BeginRound begins a retry of the job. mark is the Order of the newest task.
+func (j *Job) BeginRound(round, mark, level uint64) {
+	if j.Cancelled && level >= since.WholeJobs {
+		j.Sealed, j.Resuming = !j.LacksEnd(), true
+		if j.FoldAt == LastPosition-1 { // the position is lost, so the job folds in order when all tasks have ended
+			j.FoldAt = 0
+		}
+	}
+	if j.Finished != 0 && j.KeepsPositions(level) { // the fold must know all retried inputs before it takes the first
+		j.Resuming = true
+	}
+	j.Round, j.Mark, j.Cancelled, j.AtCancel = round, mark, false, EndUnknown
+}
+
+// The retry of a job can give its tasks another timeout, and lets them continue from the checkpoints of their inputs.
+
+// continues reports whether the command has fields of the level ContinuedRetries.
+func (c *Replace) continues() bool { return c.Timeout != 0 || len(c.Checkpoints) > 0 }
+
+// appendContinued appends these fields before the rest of the command.
+func (c *Replace) appendContinued(b []byte) []byte {
+	if !c.continues() {
+		return b
+	}
+	b = wire.AppendUint(wire.AppendInt(append(b, cmdContinued), c.Timeout), uint64(len(c.Checkpoints)))
+	for _, input := range c.Checkpoints {
+		b = wire.AppendUint(b, uint64(input))
+	}
+	return b
+}
+
+// decodeContinued decodes the timeout and the checkpoints of a Replace, and the Replace.
+func decodeContinued(r *wire.Reader) (Command, error) {
+	timeout := r.Int()
+	var checkpoints []uint32
+	for range r.Count() {
+		checkpoints = append(checkpoints, uint32(r.Uint()))
+	}
+	t := r.Byte()
+	if timeout == 0 && checkpoints == nil || t != CmdReplace && t != cmdResized {
+		return nil, wire.ErrCorrupt
+	}
+	cmd, err := DecodeCommandOfType(r, t)
+	if err != nil {
+		return nil, err
+	}
+	c := cmd.(*Replace)
+	c.Timeout, c.Checkpoints = timeout, checkpoints
+	return c, nil
+}
+
+// ContinuedAllowed checks the timeout and the checkpoints of a command.
+func (c *Replace) ContinuedAllowed(level uint64) Result {
+	switch {
+	case c.continues() && level < since.ContinuedRetries:
+		return Refuse(Invalid, "a retry can change the timeout and keep checkpoints only from feature level %d on", since.ContinuedRetries)
+	case c.Timeout < 0:
+		return Refuse(Invalid, "the timeout of a retry cannot be negative")
+	case len(c.Checkpoints) > 0 && len(c.Checkpoints) != len(c.Items):
+		return Refuse(Invalid, "the retry names %d checkpoints for %d tasks", len(c.Checkpoints), len(c.Items))
+	}
+	return Result{Code: OK}
+}
+
+// RaisedVersion is the mark before the rest of the record of a job with LeastRetries.
+const RaisedVersion = 70
+
+// RaiseRetries raises Job.LeastRetries. A retry goes to another worker, so a job that a broken machine has spoiled can
+// then be finished. A finished job keeps the number for RetryJob. RaiseRetries needs the level RaisedRetries.
+type RaiseRetries struct {
+	ID      string
+	Retries uint32
+}
+
+// AppendTo implements Command.
+func (c *RaiseRetries) AppendTo(b []byte) []byte {
+	return wire.AppendUint(wire.AppendString(append(b, cmdRaiseRetries), c.ID), uint64(c.Retries))
+}
+
+func (c *Replace) Resizes() bool { return c.CPUs != 0 || c.Memory != 0 }
+
+// decodeResized decodes the amounts of a Replace, and the Replace.
+func decodeResized(r *wire.Reader) (Command, error) {
+	cpus, memory := uint32(r.Uint()), r.Int()
+	if cpus == 0 && memory == 0 || r.Byte() != CmdReplace {
+		return nil, wire.ErrCorrupt
+	}
+	c := readReplace(r)
+	c.CPUs, c.Memory = cpus, memory
+	return c, nil
+}
+
+// A retry can give the inputs of a job more time, also those whose cancelled task runs again as it is. The job records the
+// limits that its retries have changed, because its first tasks still have the old ones.
+
+// ChangedLimitsVersion is the mark before the rest of the record of a job with ChangedLimits.
+const ChangedLimitsVersion = 63
+
+// ChangedLimits has the newest values that retries have given to the inputs of a job. A field is 0 if none has changed it.
+type ChangedLimits struct {
+	Timeout int64
+	CPUs    uint32
+	Memory  int64
+}
+
+func (l ChangedLimits) append(b []byte) []byte {
+	if l == (ChangedLimits{}) {
+		return b
+	}
+	b = wire.AppendInt(append(b, ChangedLimitsVersion), l.Timeout)
+	return wire.AppendInt(wire.AppendUint(b, uint64(l.CPUs)), l.Memory)
+}
+
+// ApplyLimits gives a task that runs for a retry of the job the timeout of the command, and records the command's limits.
+func (j *Job) ApplyLimits(c *Replace, t *Task, level uint64) {
+	t.Timeout = cmp.Or(c.Timeout, t.Timeout)
+	if level >= since.RaisedLimits && t.FoldOf == "" {
+		l := j.Changed
+		j.Changed = ChangedLimits{cmp.Or(c.Timeout, l.Timeout), cmp.Or(c.CPUs, l.CPUs), cmp.Or(c.Memory, l.Memory)}
+	}
+}

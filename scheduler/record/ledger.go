@@ -1,0 +1,248 @@
+package record
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/chunk"
+	"farm/internal/work/group"
+	"farm/scheduler/internal/ledger"
+)
+
+// Naming tells how the task of a client relates to receipts. The zero value suits all cells and calls.
+type Naming struct {
+	NoReceipt bool   // its ID is only an idempotency key
+	Variable  string // the variable of a set
+	SetID     string // the ID that the user has given a set, whose task has one that is derived from it
+}
+
+func (n *Naming) append(b []byte) []byte {
+	return wire.AppendString(wire.AppendString(wire.AppendBool(b, n.NoReceipt), n.Variable), n.SetID)
+}
+
+func readNaming(r *wire.Reader) Naming {
+	return Naming{NoReceipt: r.Bool(), Variable: r.String(), SetID: r.String()}
+}
+
+// LedgerFacts has the rare facts about a task that concern receipts.
+type LedgerFacts struct {
+	Naming
+	Author  string // of a subtask outside a step, see ledger.Author
+	Escaped bool   // its work has had an effect outside all namespaces
+	Revival
+}
+
+// Revival describes a finished task that stands for a receipt, because the original task has expired.
+type Revival struct {
+	RanAt       int64 // log time at which the original has succeeded; 0 in all other tasks
+	LacksResult bool  // its value and output were too large for the receipt
+	LacksFiles  bool
+}
+
+func (f *LedgerFacts) append(b []byte) []byte {
+	b = wire.AppendBool(wire.AppendString(f.Naming.append(b), f.Author), f.Escaped)
+	return wire.AppendBool(wire.AppendBool(wire.AppendInt(b, f.RanAt), f.LacksResult), f.LacksFiles)
+}
+
+func readLedgerFacts(r *wire.Reader) *LedgerFacts {
+	f := &LedgerFacts{Naming: readNaming(r), Author: r.String(), Escaped: r.Bool()}
+	f.Revival = Revival{RanAt: r.Int(), LacksResult: r.Bool(), LacksFiles: r.Bool()}
+	return f
+}
+
+// LedgerFacts returns a copy of the task's facts.
+func (t *Task) LedgerFacts() LedgerFacts {
+	if t.Options == nil || t.Options.Remarks.Get().ledger == nil {
+		return LedgerFacts{}
+	}
+	return *t.Options.Remarks.ledger
+}
+
+// Revival returns the zero value unless the task stands for a receipt.
+func (t *Task) Revival() Revival { return t.LedgerFacts().Revival }
+
+// IsChosen reports whether a user has chosen the ID of a task or step.
+func IsChosen(id string) bool { return !group.IsGenerated(id) && !group.IsGeneratedStep(id) }
+
+// Numbers of the fields of an api.Work that identify it.
+const (
+	FieldSource = 1
+	FieldCall   = 2
+	FieldInputs = 3
+	FieldFiles  = 7
+	FieldArgv   = 500
+	FieldEnv    = 501
+)
+
+// LedgerWork describes the work of a task for its ledger.
+func LedgerWork(body []byte, isMethod bool, variable string) (w ledger.Work) {
+	if variable != "" {
+		return ledger.Work{IsSet: true, Cell: ledger.Cell{Defines: []string{variable}, Uses: []ledger.Use{{By: variable}}}}
+	}
+	var code, call []byte
+	ReadFields(body, func(field uint64, content []byte, _ bool) {
+		if field == FieldSource {
+			code = content
+		} else if field == FieldCall {
+			call = content
+		}
+	})
+	if isMethod {
+		return ledger.Work{Method: string(call)}
+	}
+	return ledger.Work{Cell: ledger.ReadCell(string(code) + "\n" + string(call))}
+}
+
+// LedgerWork is the function of that name for a client's task or a part.
+func (t *Task) LedgerWork() ledger.Work {
+	variable := t.LedgerFacts().Variable
+	if t.Kind != Run && variable == "" {
+		return ledger.Work{}
+	}
+	return LedgerWork(t.ReadBody(), t.CallsMethod(), variable)
+}
+
+// NameIn returns the name of a variable or declaration in the key of an item, or "".
+func NameIn(key string) (name string, isDeclaration bool) {
+	name, isDeclaration = strings.CutPrefix(key, "d/")
+	if isDeclaration {
+		return name, true
+	}
+	name, isVariable := strings.CutPrefix(key, VariablePrefix)
+	if !isVariable {
+		return "", false
+	}
+	return name, false
+}
+
+// ContentSum identifies the stored value of an item. It is 0 for an item that does not exist.
+type ContentSum uint64
+
+// SumOf returns the sum of an item, which can be nil.
+func SumOf(it *Item) ContentSum {
+	if it == nil {
+		return 0
+	}
+	if it.Manifest != nil {
+		return SumOfBytes(it.Manifest.AppendTo(nil))
+	}
+	return SumOfBytes(it.Value)
+}
+
+func SumOfBytes(b []byte) ContentSum {
+	hash := chunk.HashOf(b)
+	return ContentSum(binary.BigEndian.Uint64(hash[:]) | 1)
+}
+
+// ReceiptsItem is the key of that item, and MaxReceiptsBytes is its greatest size.
+const (
+	ReceiptsItem     = "h/receipts"
+	MaxReceiptsBytes = ledger.MaxCopyBytes
+)
+
+// CheckReceipts checks the value of that item.
+func CheckReceipts(exported []byte) Result {
+	_, r := DecodeReceipts(exported)
+	return r
+}
+
+func DecodeReceipts(exported []byte) (*ledger.Copy, Result) {
+	c, err := ledger.DecodeCopy(chunk.Unsalt(exported))
+	if err != nil {
+		return nil, Refuse(Invalid, "the receipts in the export are damaged, or come from a newer farm")
+	}
+	return c, Result{Code: OK}
+}
+
+// CancelsTimers reports whether the removal of the namespaces must cancel timers that others have set there.
+func (a *Anew) CancelsTimers(timersIn func(namespace string) []*Task) bool {
+	return slices.ContainsFunc(a.Remove, func(name string) bool {
+		return slices.ContainsFunc(timersIn(name), func(t *Task) bool { return !t.IsOwnMessage() })
+	})
+}
+
+// AdoptWork lets all new work leave receipts, and gives them to a portion of the named tasks and loops that
+// the farm still has. The leader proposes it from the level NamespaceReceipts on, until all have them.
+//
+// The marks of loops and the shelf of setups serve until then, and go afterwards. Nobody knows which names
+// an earlier task has changed. So other work on any name that its namespace has now concerns its receipt.
+type AdoptWork struct{}
+
+// AppendTo implements Command.
+func (c *AdoptWork) AppendTo(b []byte) []byte { return append(b, cmdAdoptWork) }
+
+// AdoptionPhase is the part of the records that an adoption is reading.
+type AdoptionPhase uint8
+
+const (
+	unadopted AdoptionPhase = iota
+	AdoptingTasks
+	AdoptingLoops
+	AdoptingChanges
+	RemovingMarks
+	Adopted
+)
+
+type Adoption struct {
+	Phase AdoptionPhase
+	Next  string // key of the next record of that phase
+}
+
+func (a *Adoption) HasBegun() bool { return a.Phase != unadopted }
+
+// KeepsMarks reports whether the rules from before the receipts still apply.
+func (a *Adoption) KeepsMarks() bool { return a.Phase < RemovingMarks }
+
+func (a *Adoption) Load(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != RecordVersion {
+		return &VersionError{"record of the adoption", v, RecordVersion}
+	}
+	*a = Adoption{Phase: AdoptionPhase(r.Byte()), Next: r.String()}
+	return r.Done()
+}
+
+// HasKept reports whether a namespace has existed since a log time.
+func (n *Namespace) HasKept(since int64) bool { return n.Exists() && n.Created <= since }
+
+func ResultOf(t *Task) ledger.Result {
+	r := ledger.Result{HadFiles: t.OutputFiles() != nil, Imports: len(t.Options.Imports()) > 0}
+	r.IsLarge = t.LargeResult != nil || len(t.Outcome) > ledger.MaxOutcome
+	if !r.IsLarge {
+		r.Outcome = t.Outcome
+	}
+	return r
+}
+
+func (t *Task) SetEscaped() {
+	facts := t.LedgerFacts()
+	facts.Escaped = true
+	t.EnsureOptions().SetLedgerFacts(&facts)
+}
+
+// StepTrace has the facts about a named step that concern its receipts.
+type StepTrace struct {
+	HasSent bool
+	Escaped bool // see markEscape
+	// RevivesOnly means that the present resumption concerns only the messages that have missed their parts.
+	RevivesOnly bool
+	IsRestored  bool // the record was made from receipts, so the trails of its namespaces lack it
+}
+
+func (f *StepTrace) Append(b []byte) []byte {
+	return wire.AppendBool(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.HasSent), f.Escaped), f.RevivesOnly), f.IsRestored)
+}
+
+// Anew tells what a user must do so that a refused script can begin anew.
+type Anew struct {
+	Stop   []string // loops that run in the namespaces
+	Remove []string // namespaces
+	// KeepsID means that the refused command has had an effect that no removal of namespaces takes back. A
+	// loop must then be removed too, and a step needs a new ID.
+	KeepsID bool
+	// NeedsNewIDs means that the same can hold for any command of the script, or that other namespaces can have its IDs.
+	NeedsNewIDs bool
+	Missing     []string // members in which the part of a plain step must still run, if the user goes on instead
+}

@@ -1,0 +1,140 @@
+package record
+
+import (
+	"slices"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
+	"farm/scheduler/since"
+)
+
+// SprintPhase is a state in the list above.
+type SprintPhase uint64
+
+const (
+	NoSprint SprintPhase = iota
+	OpeningSprint
+	Sprinting
+	ReportingSprint
+)
+
+// Sprint has the stored facts about the sprint of a loop. It is zero while there is none.
+type Sprint struct {
+	Phase  SprintPhase
+	Number uint64 // no other sprint of the farm has it
+	First  uint64 // round
+	Told   uint64 // accepted commands of the leader
+
+	// These fields are as in SprintEnd.
+	Wave    uint64
+	Unheard []string
+}
+
+func (p *Sprint) Append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(p.Phase)), p.Number), p.First)
+	b = wire.AppendUint(wire.AppendUint(b, p.Told), p.Wave)
+	return AppendStrings(b, p.Unheard)
+}
+
+// IsIn reports whether a stretch that goes on has a sprint in the given phase.
+func (h *Stretches) IsIn(phase SprintPhase) bool {
+	return h.Phase == Drafting && h.Sprint.Phase == phase
+}
+
+const (
+	// LongCall is the duration from which a call makes the cost of its task negligible.
+	LongCall = Second
+	// paidRounds is the number of rounds from which a sprint has saved time.
+	paidRounds = 3
+	// maxSprintSetbacks limits the doublings of the rounds between two short sprints.
+	maxSprintSetbacks = 8
+)
+
+// SprintRest keeps the rounds of a loop in the log for a while.
+type SprintRest struct {
+	Until    uint64 // no round up to this one opens a sprint
+	Setbacks uint64 // successive sprints that have not paid
+}
+
+func (r *SprintRest) Append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendUint(b, r.Until), r.Setbacks)
+}
+
+// Skip keeps the rounds up to the given one in the log.
+func (r *SprintRest) Skip(round uint64) { r.Until = max(r.Until, round) }
+
+// FollowSprint records that a sprint has ended after the rounds from first to last. After a short
+// sprint, the loop runs some rounds as tasks. Each further short sprint doubles their number.
+func (r *SprintRest) FollowSprint(first, last uint64) {
+	if last-first+1 >= paidRounds {
+		r.Setbacks = 0
+		return
+	}
+	r.Skip(last + 1<<r.Setbacks)
+	r.Setbacks = min(r.Setbacks+1, maxSprintSetbacks)
+}
+
+// KnowsSprints reports whether the release of a worker can take part in a sprint, if the farm's level can.
+func (w *Worker) KnowsSprints() bool {
+	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.SprintedRounds))
+}
+
+// AdvanceSprint records the progress, the end or the loss of a sprint. It needs feature level 11.
+type AdvanceSprint struct {
+	Loop   string
+	Sprint uint64
+	// Serial counts the commands of the sprint from 1. So the leader can repeat a command whose fate it does not know.
+	Serial uint64
+
+	Round   uint64 // the newest that has begun
+	Letters uint64 // messages that were delivered since the last command
+	Slowest int64  // duration of the longest round that has ended since then
+	Notes   []SprintNote
+
+	End  *SprintEnd // nil unless Round is the last one of the sprint
+	Lost string     // the cause for which the stretch is lost, or empty
+}
+
+// SprintNote is the outcome of a member's calls in one wave, as far as the journal keeps it.
+type SprintNote struct {
+	Round, Position uint64
+	IsPart          bool
+	Outcome         []byte
+}
+
+// SprintEnd describes the last wave of a sprint.
+type SprintEnd struct {
+	Wave    uint64   // 0 for the parts
+	Unheard []string // workers whose notes of this wave come with their reports, in Complete.Notes
+	Elapsed int64    // since the beginning of the round
+	IsFull  bool     // the messages of the wave exceed a limit of the leader or of a worker
+}
+
+// AppendTo implements Command.
+func (c *AdvanceSprint) AppendTo(b []byte) []byte {
+	b = wire.AppendString(append(b, cmdAdvanceSprint), c.Loop)
+	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.Sprint), c.Serial), c.Round)
+	b = wire.AppendString(wire.AppendInt(wire.AppendUint(b, c.Letters), c.Slowest), c.Lost)
+	b = wire.AppendUint(b, uint64(len(c.Notes)))
+	for _, n := range c.Notes {
+		b = wire.AppendUint(wire.AppendUint(b, n.Round), n.Position)
+		b = wire.AppendBytes(wire.AppendBool(b, n.IsPart), n.Outcome)
+	}
+	b = wire.AppendBool(b, c.End != nil)
+	if e := c.End; e != nil {
+		b = AppendStrings(wire.AppendUint(b, e.Wave), e.Unheard)
+		b = wire.AppendBool(wire.AppendInt(b, e.Elapsed), e.IsFull)
+	}
+	return b
+}
+
+func readAdvanceSprint(r *wire.Reader) *AdvanceSprint {
+	c := &AdvanceSprint{Loop: r.String(), Sprint: r.Uint(), Serial: r.Uint(), Round: r.Uint(), Letters: r.Uint(), Slowest: r.Int(), Lost: r.String()}
+	for range r.Count() {
+		c.Notes = append(c.Notes, SprintNote{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
+	}
+	if r.Bool() {
+		c.End = &SprintEnd{Wave: r.Uint(), Unheard: ReadStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}
+	}
+	return c
+}

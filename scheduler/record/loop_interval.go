@@ -1,0 +1,362 @@
+package record
+
+import (
+	"slices"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
+	"farm/scheduler/since"
+)
+
+// stretchPhase is a state in the figure above.
+type stretchPhase uint64
+
+const (
+	Closed     stretchPhase = iota
+	Drafting                // rounds run
+	Storing                 // one task in each member reports its draft
+	Committing              // the store is decided, and its deltas are being applied
+	Lost                    // only within a command: the running tasks are yet to be revoked
+	Discarding              // the tasks and deltas of a lost stretch are being removed
+)
+
+// StoreCause is a reason to store before the interval is over.
+type StoreCause uint64
+
+const (
+	NoCause StoreCause = iota
+	ByOtherWork
+	ByMessage
+	ByFiles
+	ByDeployment
+	ByEndingWorker
+	ByFullMemory
+	ByShortage
+	ByDrainingWorker
+	BySpareWorker
+
+	ByTurn StoreCause = 15
+
+	ByEffect        StoreCause = 20
+	ByLongRound     StoreCause = 21
+	ByRepeatedRound StoreCause = 22
+	ByEarlyWorker   StoreCause = 23
+	ByOpenWorker    StoreCause = 24
+	ByRequest       StoreCause = 50
+	BySlowRound     StoreCause = 51
+	ByLimit         StoreCause = 52
+)
+
+// Limits of stretches.
+const (
+	MaxStoreEvery = 24 * 3600 * Second
+	MaxHalvings   = 30
+)
+
+// Stretches has the stored facts about the stretches of one loop. It is zero for a loop that never had any.
+type Stretches struct {
+	Every    int64 // the interval; 0 if all rounds are ordinary
+	StoredAt int64 // log time at which done has last grown
+	Proven   bool  // a round has succeeded since the start, the last loss and the last resumption
+
+	// These fields describe the open stretch.
+	Phase    stretchPhase
+	Number   uint64     // no other stretch of the farm has it
+	Began    int64      // log time
+	Drafts   []uint64   // accepted tasks, by position
+	Cursor   uint64     // members that the phase has dealt with
+	Wanted   StoreCause // a reason that a task has given; from the level DefaultStretches on, also in an ordinary round
+	Withheld WithheldEffects
+
+	// These fields explain a slow loop to its user.
+	Cause  StoreCause // of the last early store or ordinary round
+	Streak uint64     // successive rounds that were stored for some cause
+
+	Shortage shortage
+
+	Sprint Sprint
+	Rest   SprintRest
+
+	Pace    LoopPace
+	Cadence Cadence
+	CatchUp Recovery
+	losses
+}
+
+// IsOpen reports whether the members may have drafts.
+func (h *Stretches) IsOpen() bool { return h.Phase != Closed && h.Phase != Discarding }
+
+// CanBeLost reports whether a stretch is open, and its store is not decided.
+func (h *Stretches) CanBeLost() bool { return h.Phase == Drafting || h.Phase == Storing }
+
+func (h *Stretches) Enter(phase stretchPhase) { h.Phase, h.Cursor = phase, 0 }
+
+// DueAt returns the log time from which the open stretch begins no further round.
+func (h *Stretches) DueAt() int64 { return h.Began + h.Every>>h.Halvings }
+
+// ForgetCode follows a command that may have changed the code of a loop.
+func (h *Stretches) ForgetCode() {
+	h.Proven = false
+	h.CatchUp.OrdinaryUntil = min(h.CatchUp.OrdinaryUntil, h.CatchUp.Last+1)
+}
+
+// Explain records the cause for which a round was stored, or that it had none.
+func (h *Stretches) Explain(cause StoreCause) {
+	h.Cause = cause
+	h.Streak++
+	if cause == NoCause {
+		h.Streak = 0
+	}
+}
+
+// numbers returns fields in the order of the record.
+func (h *Stretches) numbers() []*uint64 {
+	return []*uint64{
+		(*uint64)(&h.Phase), &h.Number, &h.Cursor, (*uint64)(&h.Wanted), (*uint64)(&h.Cause), &h.Streak,
+		&h.Count, &h.InRow, &h.Halvings, &h.FailedRound, &h.RetriedRound, &h.Retries, &h.RenamedAfter, &h.Suffix, &h.KeptSuffix,
+	}
+}
+
+// IsUsed reports whether a loop has or has had stretches. Otherwise it stores nothing about them.
+func (h *Stretches) IsUsed() bool { return h.Every != 0 || h.Number != 0 || h.Cadence.HasDefault }
+
+func (h *Stretches) Append(b []byte) []byte {
+	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.Every), h.StoredAt), h.Began)
+	b = wire.AppendString(wire.AppendBool(b, h.Proven), h.LastLoss)
+	for _, n := range h.numbers() {
+		b = wire.AppendUint(b, *n)
+	}
+	b = wire.AppendUint(b, uint64(len(h.Drafts)))
+	for _, count := range h.Drafts {
+		b = wire.AppendUint(b, count)
+	}
+	return b
+}
+
+func (h *Stretches) Read(r *wire.Reader) {
+	h.Every, h.StoredAt, h.Began = r.Int(), r.Int(), r.Int()
+	h.Proven, h.LastLoss = r.Bool(), r.String()
+	for _, n := range h.numbers() {
+		*n = r.Uint()
+	}
+	for range r.Count() {
+		h.Drafts = append(h.Drafts, r.Uint())
+	}
+}
+
+// Draft tells a worker on which variables a task of a loop runs, or how another task shares it with loops.
+type Draft struct {
+	Stretch   uint64  // 0 if the task starts from the committed items, and reports its changes
+	Count     uint64  // tasks of the stretch that run in the namespace before this one
+	Stores    bool    // the task runs no code, and reports the changes of the whole stretch
+	Cell      *Submit // the part of the loop, if its rounds may repeat and the task runs in its group; do not change it
+	Lent      []byte  // fields of an api.Work that a message gets from its step or loop, unless it has its own
+	FallsBack bool    // the loop heeds Complete.Undraftable
+	IsDefault bool    // only with FallsBack: no command has set its interval
+
+	// A task that opens or reports a sprint runs no code. These fields have the number of the sprint.
+	OpensSprint, ReportsSprint uint64
+	LastWave                   uint64 // of the reported sprint
+	Unheard                    bool   // the task's worker is in SprintEnd.Unheard
+
+	// If GuestSlots is not 0, a task outside a stretch starts only while fewer tasks outside loops run. It also
+	// leaves StretchSlots to stretches.
+	GuestSlots, StretchSlots int
+}
+
+// StretchInfo describes the stores of a loop.
+type StretchInfo struct {
+	StoreEvery   int64  // the interval; 0 if all rounds are ordinary
+	IsDefault    bool   // no command has set it
+	StoredAt     int64  // log time at which Done has last grown; only with StoreEvery
+	RunningRound uint64 // the newest that has begun; it falls after a loss
+	Storing      bool
+
+	Losses, LossesInRow uint64 // the second counts from the last store
+	LastLoss            string
+	FailedRound         uint64 // a task has failed in this round of a stretch, which was dropped; or 0
+	CatchesUp           bool   // the loop repeats the rounds before FailedRound, and will fail afterwards
+	StoresBecause       string // the reason why the last rounds were all stored, or empty
+}
+
+const (
+	DefaultInterval = 5 * Second
+	// storeShare is the ratio of the default interval to the time of a store.
+	storeShare = 10
+	// maxIntervalGrowth limits the factor between two default intervals, because an outage can delay a store for hours.
+	maxIntervalGrowth = 8
+	// ShortestRound is the least time that a round counts with. So a tiny interval stores each round.
+	ShortestRound = Second / 1000
+
+	// Changed variables are stored at about UsualStoreRate bytes a second, and at no less than WorstStoreRate.
+	UsualStoreRate = 70 << 20
+	WorstStoreRate = 10 << 20
+
+	// A loop names the setting that prevents its stretches when successive rounds have wasted NoticedWaste.
+	// One round counts with at most MaxWasteOfRound, because an outage could be its cause.
+	NoticedWaste    = Second
+	MaxWasteOfRound = NoticedWaste / 3
+)
+
+// Cadence has the facts from which a loop chooses its interval. It is zero below the level DefaultStretches.
+type Cadence struct {
+	HasDefault bool // the loop has begun at that level
+	IsDefault  bool // its last command had no OpenStep.StoreEvery
+	Wasted     int64
+	HasNoticed bool
+
+	// These fields describe the tasks of the present ordinary round.
+	Changed       uint64 // bytes
+	Busy, Longest int64
+}
+
+func (c *Cadence) Append(b []byte) []byte {
+	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.HasDefault), c.IsDefault), c.HasNoticed)
+	return wire.AppendInt(wire.AppendInt(wire.AppendUint(wire.AppendInt(b, c.Wasted), c.Changed), c.Busy), c.Longest)
+}
+
+// SetInterval follows the command that begins or continues a loop with the given part.
+func (h *Stretches) SetInterval(stated int64, part *Submit, level uint64) {
+	wasDefault := h.Cadence.IsDefault && h.Every != 0
+	h.Cadence.IsDefault = stated == 0 && h.Cadence.HasDefault
+	switch {
+	case level >= since.DefaultStretches && !part.mayRepeat():
+		h.Every = 0
+	case !h.Cadence.IsDefault:
+		h.Every = stated
+	case !wasDefault:
+		h.Every = DefaultInterval
+	}
+	if !h.IsUsed() {
+		*h = Stretches{} // as after decoding
+	}
+}
+
+// StatedInterval returns the OpenStep.StoreEvery that keeps the interval of a loop.
+func (h *Stretches) StatedInterval() int64 {
+	if h.Cadence.IsDefault {
+		return 0
+	}
+	return h.Every
+}
+
+// mayRepeat reports whether the rounds of a loop with this part can run in stretches.
+func (c *Submit) mayRepeat() bool {
+	o := c.Options
+	return o == nil || (!ActsOutside(o.Needs) && len(o.Imports()) == 0 && o.FailAfterLosses == 0)
+}
+
+// AdaptInterval follows the measurement of a store. It rounds the interval up to whole seconds.
+func (h *Stretches) AdaptInterval(store int64) {
+	if h.Cadence.IsDefault && h.Every != 0 {
+		affordable := (storeShare*store + Second - 1) / Second * Second
+		h.Every = max(DefaultInterval, min(affordable, maxIntervalGrowth*h.Every, MaxStoreEvery))
+	}
+}
+
+// Want records the first reason to store after the present round.
+func (h *Stretches) Want(cause StoreCause) {
+	if h.Wanted == NoCause {
+		h.Wanted = cause
+	}
+}
+
+// TimeToStore returns the time for the changes of the present round at a rate in bytes a second.
+func (c *Cadence) TimeToStore(rate uint64) int64 { return int64(c.Changed*1000/rate) * (Second / 1000) }
+
+// KnowsFallbacks reports whether the release of a worker sets Complete.Undraftable, if the farm's level does.
+func (w *Worker) KnowsFallbacks() bool {
+	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.DefaultStretches))
+}
+
+// ActsOutside reports whether needs include a grant to change something outside the farm.
+func ActsOutside(needs []string) bool {
+	return kinds.MayWrite(needs) || slices.Contains(needs, kinds.Grant{Access: kinds.Network}.Capability())
+}
+
+// WithheldEffects counts the records of a stretch.
+type WithheldEffects struct{ Count, Bytes uint64 }
+
+func (e *WithheldEffects) Append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendUint(b, e.Count), e.Bytes)
+}
+
+// losses has the facts about a loop's dropped stretches.
+type losses struct {
+	Count    uint64
+	InRow    uint64 // since the last store
+	Halvings uint64 // of the interval
+	LastLoss string
+
+	FailedRound  uint64 // the failed tasks of the loop belong to this dropped round; otherwise 0
+	RetriedRound uint64 // below the level DefaultStretches: the round of the last failure that has used a retry
+	Retries      uint64 // used in that round
+
+	// A repeated round has new task IDs. The parts after RenamedAfter have suffix in place of the
+	// step's serial, and the parts of that round have KeptSuffix. Both are 0 before the first loss.
+	RenamedAfter, Suffix, KeptSuffix uint64
+}
+
+// Recovery has the facts about the last stretch that a task has spoilt. It is zero below the level DefaultStretches.
+type Recovery struct {
+	Last          uint64 // the loop catches up until it has stored this round
+	Setbacks      uint64 // each store takes one back
+	OrdinaryUntil uint64 // no later round up to this one is in a stretch
+
+	// The repeated round has new tasks. These fields let one of them continue the task that has failed.
+	Round, Position uint64
+	InPart          bool // otherwise a message has failed
+	UsesRetry       bool // the next failure there counts twice
+	IsSkipped       bool // the next failure there does not stall the loop, see SkipMessage
+}
+
+func (c *Recovery) Append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.Last), c.Setbacks), c.OrdinaryUntil)
+	b = wire.AppendUint(wire.AppendUint(b, c.Round), c.Position)
+	return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.InPart), c.UsesRetry), c.IsSkipped)
+}
+
+// RestUntil keeps the rounds up to the given one out of stretches.
+func (c *Recovery) RestUntil(round uint64) { c.OrdinaryUntil = max(c.OrdinaryUntil, round) }
+
+// Only a worker knows whether drafts fit into its memory. If they do not, its reports name a shortage.
+// The loop then stores after the present round, and runs some ordinary rounds. The worker measures
+// those too, so the loop stays ordinary for as long as its variables are too large.
+//
+// Some shortages show only in a stretch, and can cost that stretch. So each loss in a row doubles the
+// number of ordinary rounds before the next try.
+
+const (
+	// RoundsAfterShortage is the number of ordinary rounds that follow a shortage.
+	RoundsAfterShortage = 10
+	// maxShortageDoublings limits the doublings of that number.
+	maxShortageDoublings = 6
+)
+
+// shortage is the reason why a loop runs no stretches at present. It is zero if there is none.
+type shortage struct {
+	Text   string
+	rounds uint64 // ordinary rounds that are left
+}
+
+// BeginShortage makes the next rounds ordinary ones. The user sees the reason.
+func (h *Stretches) BeginShortage(reason string) {
+	h.Shortage = shortage{Text: reason, rounds: RoundsAfterShortage << min(h.InRow, maxShortageDoublings)}
+}
+
+func (m *shortage) Lasts() bool { return m.rounds > 0 }
+
+// CountRound follows the end of an ordinary round.
+func (m *shortage) CountRound() {
+	if m.rounds <= 1 {
+		*m = shortage{}
+		return
+	}
+	m.rounds--
+}
+
+func (m *shortage) Append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendString(b, m.Text), m.rounds)
+}
+
+func (m *shortage) Read(r *wire.Reader) { m.Text, m.rounds = r.String(), r.Uint() }

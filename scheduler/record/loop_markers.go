@@ -1,0 +1,170 @@
+package record
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/group"
+)
+
+// From the level RestartedScripts until AdoptWork, a loop leaves a mark in each namespace of its group. So these
+// rules serve only the replay of logs, and farms with a node of release 0.11. The mark is for a script that starts again:
+//
+//	scheduler/loop.go   it shows whether other work has overwritten the loop's variables
+//	namespaces/loop_markers.go      it tells a repeated setup from other work
+//	namespaces/loop_markers.go     it lists the other variables that have changed
+//	retention/retention.go   it keeps the named tasks from before the loop, so that they do not run again
+//
+// A mark lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
+// many scripts begin with a removal.
+const (
+	MarksPrefix = "Sm/" // + namespace: its marks, the oldest first
+
+	MaxMarks           = 8   // of a namespace
+	MaxMarkedVariables = 256 // of a mark
+)
+
+// LoopMark is the mark of one loop in one namespace.
+type LoopMark struct {
+	ID        string
+	Serial    uint64
+	Opened    uint64 // Step.Opened when the loop last changed the namespace
+	IsPartial bool   // the loop has changed variables that the list lacks
+	Variables []MarkedVariable
+
+	// From the level RecordedSetups on.
+	KnowsSetups bool            // the loop has first changed the namespace at that level
+	Setups      []ContentSum    // see SetupSum
+	Others      []OtherVariable // sorted by key, like variables
+}
+
+// FindVariable returns the position of a key in the variables of a mark, and whether it is there.
+func (m *LoopMark) FindVariable(key string) (at int, isKnown bool) {
+	return slices.BinarySearchFunc(m.Variables, key, func(v MarkedVariable, key string) int { return strings.Compare(v.Key, key) })
+}
+
+// MarkedVariable is a variable that a loop has changed.
+type MarkedVariable struct {
+	Key   string
+	First ContentSum // before the loop's first change
+
+	// Other work has changed the variable, and the loop has not changed it since.
+	Overwriter string     // the first such task, or empty
+	Version    uint64     // of the namespace before that task
+	Left       ContentSum // as the loop had left it
+
+	Absorbed string // an earlier overwriter, on whose value the loop has built
+	ResetAt  uint64 // Counters.Order when other work left it with its first content, or 0
+
+	RepeatedBy string // the last other task that has changed it, if that task has repeated a setup
+}
+
+// AppendSetups appends the fields of the level RecordedSetups.
+func (m *LoopMark) AppendSetups(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendBool(b, m.KnowsSetups), uint64(len(m.Setups)))
+	for _, sum := range m.Setups {
+		b = wire.AppendUint(b, uint64(sum))
+	}
+	for _, v := range m.Variables {
+		b = wire.AppendString(b, v.RepeatedBy)
+	}
+	b = wire.AppendUint(b, uint64(len(m.Others)))
+	for _, v := range m.Others {
+		b = wire.AppendUint(wire.AppendString(wire.AppendString(b, v.Key), v.Task), uint64(v.Left))
+	}
+	return b
+}
+
+func (m *LoopMark) ReadSetups(r *wire.Reader) {
+	m.KnowsSetups = r.Bool()
+	for range r.Count() {
+		m.Setups = append(m.Setups, ContentSum(r.Uint()))
+	}
+	for i := range m.Variables {
+		m.Variables[i].RepeatedBy = r.String()
+	}
+	for range r.Count() {
+		m.Others = append(m.Others, OtherVariable{Key: r.String(), Task: r.String(), Left: ContentSum(r.Uint())})
+	}
+}
+
+// OutcomeOf reports whether a delta changes an item, and returns the new item, or nil for a removal.
+func (c *Delta) OutcomeOf(key string) (it *Item, changes bool) {
+	at, isPut := slices.BinarySearchFunc(c.Put, key, func(it Item, key string) int { return strings.Compare(it.Key, key) })
+	if isPut {
+		return &c.Put[at], true
+	}
+	_, isDeleted := slices.BinarySearch(c.Delete, key)
+	return nil, isDeleted
+}
+
+// IsSteeredBy reports whether a change in a running or failed loop is meant for its later rounds. The journal has such
+// a change, and the mark does not. The setup of a script that starts again is no steering. After a failure that setup
+// has often been edited, so each change of the loop's own variables counts then.
+func (m *LoopMark) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
+	repeatsSetup := func(v MarkedVariable) bool {
+		it, changes := c.OutcomeOf(v.Key)
+		return changes && (!isRunning || !m.KnowsSetups || m.RepeatsSetup(t, &v, SumOf(it)))
+	}
+	return !slices.ContainsFunc(m.Variables, repeatsSetup)
+}
+
+func (v *MarkedVariable) ForgetOverwriter() { v.Overwriter, v.Version, v.Left = "", 0, 0 }
+
+// Culprit returns the task that has overwritten the variable, or "".
+func (v *MarkedVariable) Culprit() string { return cmp.Or(v.Overwriter, v.Absorbed) }
+
+// OtherVariable is a variable that other work has changed, but that the loop had not changed then.
+type OtherVariable struct {
+	Key  string
+	Task string     // the first one that has changed it
+	Left ContentSum // before that task; 0 for a new variable
+}
+
+// IsNew reports whether the variable did not exist, so that the earlier rounds cannot have read it.
+func (v OtherVariable) IsNew() bool { return v.Left == 0 }
+
+// SetupSum identifies the work by which a task changes a variable. For a cell or method, it is the hash
+// of the code and the arguments. For a set, it is the hash of the variable's key. The body of a set
+// would not do, because it includes the version of the namespace, which differs in each run.
+func SetupSum(t *Task, key string) ContentSum {
+	if t.Kind == Run {
+		return SumOfBytes(t.ReadBody())
+	}
+	return SumOfBytes([]byte(key))
+}
+
+// WasEmptiedBy reports whether a version has done nothing but empty the variables of a loop. Many
+// scripts end with such a step. If the script then begins anew in the same namespace, that step must
+// not count as the setup of the new loop.
+//
+// A task without an ID is different, because it can be the reset between two loops. It counts as a
+// setup, unless the first loop has already continued after an earlier reset of that variable.
+func (m *LoopMark) WasEmptiedBy(version Version) bool {
+	emptied := 0
+	for _, v := range m.Variables {
+		isEmptied := v.Overwriter == version.Task && v.ResetAt != 0 && v.RepeatedBy == ""
+		mayBeReset := v.Absorbed == "" && group.LacksName(version.Task)
+		if isEmptied && !mayBeReset {
+			emptied++
+		}
+	}
+	return m.KnowsSetups && emptied == version.Changed
+}
+
+// RepeatsSetup reports whether a task that changes a variable repeats the work from before round 1. sum
+// identifies the new content of the variable. The removal of a namespace always counts as such a
+// repetition. Many scripts begin with a removal, and it leaves no history in which to look for it.
+func (m *LoopMark) RepeatsSetup(t *Task, v *MarkedVariable, sum ContentSum) bool {
+	switch k := t.Link(); {
+	case !m.KnowsSetups, k != nil && k.InLoop:
+		return false
+	case t.Kind == Drop:
+		return true
+	case t.Kind != Run && sum != v.First: // a set with another value
+		return false
+	}
+	return slices.Contains(m.Setups, SetupSum(t, v.Key))
+}

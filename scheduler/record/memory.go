@@ -1,0 +1,153 @@
+package record
+
+import (
+	"math"
+	"slices"
+
+	"farm/internal/base/wire"
+	"farm/internal/chunk"
+)
+
+// SetMemory sets the limit of the account of memory. It needs the level CountedMemory.
+type SetMemory struct {
+	Bytes uint64 // 0: no limit
+	Node  string // the node whose memory decides the limit
+}
+
+// AppendTo implements Command.
+func (c *SetMemory) AppendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendUint(append(b, cmdSetMemory), c.Bytes), c.Node)
+}
+
+// MustKeepOrder reports whether a task cannot wait for memory, because later tasks would overtake it: a transaction leaves its
+// lines during a backoff.
+func (t *Task) MustKeepOrder() bool {
+	if !t.IsTransaction() {
+		return false
+	}
+	return t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), t.isOrderedIn)
+}
+
+// HurrySubtasks returns the subtasks of a report with the priority that they get. While the memory is full, several subtasks
+// start before the siblings of their parent. Otherwise a backlog of such parents would multiply before any subtask ends.
+func (t *Task) HurrySubtasks(children []*Submit, isMemoryFull bool) []*Submit {
+	if len(children) < 2 || !isMemoryFull || t.Priority == math.MaxInt32 {
+		return children
+	}
+	hurried := make([]*Submit, len(children))
+	for i, child := range children {
+		hurried[i] = new(*child)
+		hurried[i].Priority = max(child.Priority, t.Priority+1)
+	}
+	return hurried
+}
+
+// The bytes that objects count in the account of memory, without their texts and lists. They include the entries in the maps,
+// heaps and indexes of a node. The figures are rules of the level CountedMemory, so they cannot follow the size of a struct.
+// TestAccountFollowsTheHeap compares them with the real memory.
+const (
+	TaskMemory      = 720
+	optionsMemory   = 360
+	partMemory      = 160 // an option or a history with an allocation of its own
+	ElementMemory   = 48  // an element of a list
+	classMemory     = 500 // a task with namespaces can be the only one of its class in the census of package taskindex
+	KeyMemory       = 500
+	NamespaceMemory = 270
+	KeptMemory      = 240 // a finished task that stays for its object; from the level WantedFailures
+	JobMemory       = 4 << 10
+)
+
+// Footprint returns the bytes that a live task counts in the account of memory. It reads only what the task's record has.
+func (t *Task) Footprint() int {
+	n := TaskMemory + TextMemory(t.ID, t.Namespace, t.Job, t.FoldOf, t.Parent, t.By, t.Worker) + Allocated(len(t.Body)) + t.CauseFootprint()
+	for i := range t.Earlier {
+		n += ElementMemory + Allocated(len(t.Earlier[i].Outcome))
+	}
+	if t.Namespace != "" || t.IsTransaction() {
+		n += classMemory
+	}
+	if t.Separate != nil {
+		n += ElementMemory
+	}
+	if t.History != nil {
+		n += ElementMemory
+	}
+	if !t.Options.None() {
+		n += t.Options.Footprint()
+	}
+	return n
+}
+
+// CauseFootprint returns the part of the footprint that explains earlier attempts, see memoryOfWork.
+func (t *Task) CauseFootprint() int {
+	if t.HasMemoryWait() {
+		return ListMemory(t.Causes) + ElementMemory
+	}
+	return ListMemory(t.Causes)
+}
+
+func (o *TaskOptions) Footprint() int {
+	n := optionsMemory + TextMemory(o.Queue, o.Key, o.Trace, o.Work, o.Origin, o.SentFrom) + ListMemory(o.Needs)
+	n += 3 * ListMemory(o.After) // State.dependencies has two entries for each
+	if o.Unique != nil {
+		n += ElementMemory + TextMemory(o.Unique.Key)
+	}
+	if o.Sharing != nil {
+		n += partMemory
+	}
+	for _, im := range o.Imports() {
+		n += 2*ElementMemory + 2*TextMemory(im.Name) // also in a line, and in the class
+	}
+	if o.Requires != nil {
+		n += partMemory
+	}
+	if x := o.Tie; x != nil {
+		n += partMemory + TextMemory(x.Timer, x.Request, x.Reply, x.Sender)
+	}
+	if o.Step != nil { // the other figures leave room for o.sending, and a wave that has fitted must still fit
+		n += partMemory + TextMemory(o.Step.ID)
+	}
+	if f := o.Remarks.Get().ledger; f != nil {
+		n += partMemory + TextMemory(f.Author, f.Variable, f.SetID)
+	}
+	if f := o.Remarks.Get().stage; f != nil {
+		n += partMemory + len(f.Batches)*ElementMemory
+	}
+	if o.Place != nil {
+		n += ElementMemory
+	}
+	if o.Fingerprint != nil {
+		n += partMemory
+	}
+	if o.Confined != nil {
+		for _, token := range o.Confined.Tokens { // after Load, each task has its own copy
+			n += 2*ElementMemory + TextMemory(token.name) + ListMemory(token.Namespaces)
+		}
+	}
+	if o.setbacks != nil {
+		n += partMemory + len(o.setbacks.List)*ElementMemory
+	}
+	if o.Attached != nil {
+		for _, m := range o.Attached.Manifests() {
+			n += partMemory + len(m.Chunks)*chunk.HashBytes
+		}
+	}
+	return n
+}
+
+// Allocated returns the memory for a number of bytes. Go rounds an allocation up by at most an eighth.
+func Allocated(bytes int) int { return bytes + bytes/8 }
+
+func TextMemory(texts ...string) (n int) {
+	for _, text := range texts {
+		n += len(text)
+	}
+	return Allocated(n)
+}
+
+func ListMemory(list []string) int { return len(list)*ElementMemory + TextMemory(list...) }
+
+func (id BacklogID) Undelayed() BacklogID {
+	id.Owner.Delayed = false
+	return id
+}

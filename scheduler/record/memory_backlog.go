@@ -1,0 +1,195 @@
+package record
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
+	"farm/scheduler/internal/heap"
+)
+
+// OwnerKey is equal for the live tasks that tend to pile up together.
+type OwnerKey struct {
+	Queue, Work, Handler string
+	Deployment           string // its pattern
+
+	NeedsWorker, InJob, InNamespace, Delayed bool
+	Timers                                   bool // delayed calls of methods
+}
+
+// BacklogID names the tasks of one owner and depth, or a stock without live tasks.
+type BacklogID struct {
+	Stock stockKind
+	Owner OwnerKey
+	// Depth is Task.Depth up to DeepestBacklog, or AllDepths. If subtasks shared the backlog
+	// of their parents, a large backlog whose tasks each have two would never shrink.
+	Depth uint32
+}
+
+const (
+	DeepestBacklog = 7 // deeper subtasks share one backlog, so that a runaway recursion stops
+	AllDepths      = DeepestBacklog + 1
+)
+
+// stockKind is 0 for live tasks. Records have these numbers.
+type stockKind uint8
+
+const (
+	NamespaceStock stockKind = iota + 1
+	FailureStock             // old failed timers and replies that their objects still want
+	LastingStock             // the kept failures of the shelf in OwnerKey.Work; they are outside the account
+)
+
+// StartsLate reports whether a task of any source was submitted with a delay or a start time.
+func (t *Task) StartsLate() bool {
+	if t.Attempt == 0 && t.NotBefore != 0 {
+		return true
+	}
+	return t.Options != nil && t.Options.StartsLate
+}
+
+// Backlog is a part of the account of memory.
+type Backlog struct {
+	Tasks    int
+	Bytes    uint64
+	Returned uint64 // the part of bytes for tasks that wait for a further attempt
+	Blocked  uint64 // the part for those that wait for a change of a namespace instead
+	Sleeping uint64 // the part for those that wait for their start time
+}
+
+// BacklogPart selects the further field of its backlog for which a task counts.
+type BacklogPart uint8
+
+const (
+	noPart BacklogPart = iota
+	returnedPart
+	blockedPart
+	sleepingPart
+)
+
+func (t *Task) BacklogPart() BacklogPart {
+	switch {
+	case t.Blocked():
+		return blockedPart
+	case t.State == Queued && t.Attempt > 0:
+		return returnedPart
+	case t.IsDelayed():
+		return sleepingPart
+	}
+	return noPart
+}
+
+func (b *Backlog) Add(tasks int, bytes uint64, part BacklogPart) {
+	b.Tasks += tasks
+	b.Bytes += bytes
+	switch part {
+	case noPart:
+	case returnedPart:
+		b.Returned += bytes
+	case blockedPart:
+		b.Blocked += bytes
+	case sleepingPart:
+		b.Sleeping += bytes
+	}
+}
+
+// BacklogOwner has the backlogs of one OwnerKey by their depth, and then their sum.
+type BacklogOwner struct {
+	Key     OwnerKey
+	ByDepth [AllDepths + 1]Backlog
+	Name    string // decides between owners of the same size
+}
+
+// Exceeds orders owners by their bytes, and equal ones by their descriptions. Each refusal compares
+// all owners, so it formats none of them.
+func (o *BacklogOwner) Exceeds(other *BacklogOwner) bool {
+	switch a, b := &o.ByDepth[AllDepths], &other.ByDepth[AllDepths]; {
+	case a.Bytes != b.Bytes:
+		return a.Bytes > b.Bytes
+	case a.Tasks != b.Tasks:
+		return strconv.Itoa(a.Tasks) < strconv.Itoa(b.Tasks)
+	}
+	return o.Name < other.Name
+}
+
+// Describe names a number of the owner's tasks for people.
+func (k OwnerKey) Describe(number int) string {
+	if !k.NeedsWorker {
+		return fmt.Sprintf("%d changes of namespaces", number)
+	}
+	tasks, work := "tasks", kinds.Name(cmp.Or(k.Work, string(kinds.Cell))).Plural()
+	if k.Timers {
+		tasks = "timers"
+	} else if k.Delayed {
+		tasks = "delayed tasks"
+	}
+	switch {
+	case k.Handler != "":
+		work = "handler " + k.Handler
+	case k.Deployment != "":
+		work = "deployment " + k.Deployment
+	case k.InJob:
+		work = "jobs"
+	case k.InNamespace && k.Work == string(kinds.Program):
+		work = "methods"
+	}
+	return fmt.Sprintf("%d %s of %s in queue %s", number, tasks, work, k.Queue)
+}
+
+// SeesBacklog reports whether a token, which can be nil, applies to all names of a backlog.
+func (t *Token) SeesBacklog(k OwnerKey) bool {
+	if t == nil || t.CoversQueue(k.Queue).Code != OK {
+		return false
+	}
+	if k.Deployment != "" && !slices.ContainsFunc(t.Namespaces, func(p string) bool { return Matches(p, k.Deployment) }) {
+		return false
+	}
+	return k.Handler == "" || t.CoversHandlers([]string{NeedHandler + k.Handler}).Code == OK
+}
+
+// MemoryWait describes the discarded attempt of a task, until the state wakes or assigns the task.
+type MemoryWait struct {
+	Backlog  *BacklogID    // the tasks of a MemoryLine share it
+	Bytes    uint64        // of its subtasks and namespaces
+	Position heap.Position // in its MemoryLine; not stored
+}
+
+// memoryWaitVersion is the mark before a MemoryWait in the record of its task.
+const memoryWaitVersion = 102
+
+func (w *MemoryWait) append(b []byte) []byte {
+	if w == nil {
+		return b
+	}
+	b = append(b, memoryWaitVersion)
+	b = append(wire.AppendUint(b, w.Bytes), byte(w.Backlog.Stock), byte(w.Backlog.Depth))
+	k := &w.Backlog.Owner
+	for _, text := range []string{k.Queue, k.Work, k.Handler, k.Deployment} {
+		b = wire.AppendString(b, text)
+	}
+	for _, flag := range []bool{k.NeedsWorker, k.InJob, k.InNamespace, k.Delayed, k.Timers} {
+		b = wire.AppendBool(b, flag)
+	}
+	return b
+}
+
+// readMemoryWait returns nil if the record of a task does not continue with the mark.
+func readMemoryWait(r *wire.Reader) *MemoryWait {
+	if next := r.Rest(); len(next) == 0 || next[0] != memoryWaitVersion {
+		return nil
+	}
+	r.Byte()
+	w := &MemoryWait{Bytes: r.Uint()}
+	w.Backlog = &BacklogID{Stock: stockKind(r.Byte()), Depth: min(uint32(r.Byte()), AllDepths)}
+	w.Backlog.Owner = OwnerKey{Queue: r.String(), Work: r.String(), Handler: r.String(), Deployment: r.String(),
+		NeedsWorker: r.Bool(), InJob: r.Bool(), InNamespace: r.Bool(), Delayed: r.Bool(), Timers: r.Bool()}
+	return w
+}
+
+func (t *Task) HasMemoryWait() bool { return t.MemoryWait != nil }
+
+// AwaitedMemory continues the words "waits for".
+const AwaitedMemory = "memory of the nodes, to create subtasks or namespaces"

@@ -1,0 +1,132 @@
+package record
+
+import (
+	"cmp"
+
+	"farm/internal/base/wire"
+	"farm/internal/chunk"
+)
+
+// MaxEarlierJobs is the number of jobs that a stage can name.
+const MaxEarlierJobs = 16
+
+// Use is what the inputs of a stage get from an earlier job.
+type Use uint8
+
+// The values of Use. Records have these numbers.
+const (
+	FromEach Use = iota + 1 // the product at their own position
+	FromAll                 // all products, when that job has succeeded
+	AfterAll                // nothing, but they wait until that job has succeeded
+)
+
+// EarlierJob is a job that a stage names.
+type EarlierJob struct {
+	ID      string
+	Use     Use
+	Created int64 // tells it from a later job with the same ID; 0 in a command
+}
+
+// JobStage is the part of a job's record that only stages have.
+type JobStage struct {
+	Earlier []EarlierJob // in the order of their uses
+	// Skipped counts the inputs that have not run because an earlier job lacks a result. SkippedTasks counts the
+	// tasks among Job.Failed that have no other failure.
+	Skipped, SkippedTasks uint64
+
+	Cause  string // if the job has ended with skipped inputs and no failure: the first job that has not succeeded
+	Digest digest
+	// LastBatch has for each earlier job the task that the last search has found. It only saves time, so no record has it.
+	LastBatch [MaxEarlierJobs]Span
+}
+
+func (x *JobStage) append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendUint(appendEarlierJobs(b, x.Earlier), x.Skipped), x.SkippedTasks)
+	b = append(wire.AppendString(b, x.Cause), byte(x.Digest.State))
+	b = wire.AppendUint(wire.AppendUint(b, uint64(x.Digest.Job)), x.Digest.Position)
+	return wire.AppendBytes(b, x.Digest.Sum[:])
+}
+
+func readStage(r *wire.Reader) *JobStage {
+	x := &JobStage{Earlier: readEarlierJobs(r), Skipped: r.Uint(), SkippedTasks: r.Uint(), Cause: r.String()}
+	x.Digest = digest{State: digestState(r.Byte()), Job: int(r.Uint()), Position: r.Uint(), Sum: readHash(r)}
+	return x
+}
+
+func readHash(r *wire.Reader) (h chunk.Hash) {
+	copy(h[:], r.Bytes())
+	return h
+}
+
+func appendEarlierJobs(b []byte, list []EarlierJob) []byte {
+	b = wire.AppendUint(b, uint64(len(list)))
+	for _, e := range list {
+		b = wire.AppendInt(append(wire.AppendString(b, e.ID), byte(e.Use)), e.Created)
+	}
+	return b
+}
+
+func readEarlierJobs(r *wire.Reader) (list []EarlierJob) {
+	for range r.Count() {
+		list = append(list, EarlierJob{ID: r.String(), Use: Use(r.Byte()), Created: r.Int()})
+	}
+	return list
+}
+
+// EarlierJobs returns nil unless the job is a stage.
+func (j *Job) EarlierJobs() []EarlierJob {
+	if j.Stage == nil {
+		return nil
+	}
+	return j.Stage.Earlier
+}
+
+// IsMap reports whether the tasks that clients have submitted to the job have inputs.
+func (j *Job) IsMap() bool { return j.Counted() || j.Total == 0 }
+
+// HasSucceeded reports whether a job has ended, and has all its results and a right total.
+func (j *Job) HasSucceeded() bool {
+	return j.Finished != 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && !j.Disturbed()
+}
+
+// FirstCause returns the job that is to blame if this one has not succeeded.
+func (j *Job) FirstCause() string {
+	if j.Stage == nil {
+		return j.ID
+	}
+	return cmp.Or(j.Stage.Cause, j.ID)
+}
+
+// digest is a hash of the jobs that all inputs of a stage share: those of FromAll and AfterAll. It becomes a part of each
+// fingerprint. The stage computes it once, when these jobs have succeeded and a task needs it. That can take several log entries.
+type digest struct {
+	State    digestState
+	Job      int    // index in Stage.Earlier of the job that comes next
+	Position uint64 // of the next input there
+	Sum      chunk.Hash
+}
+
+type digestState uint8
+
+// The states of a digest. Records have these numbers.
+const (
+	DigestUnwanted digestState = iota
+	DigestWanted
+	DigestComplete
+)
+
+// WantsDigest reports whether later log entries must continue the digest of an open job.
+func (j *Job) WantsDigest() bool { return j.Stage != nil && j.Stage.Digest.State == DigestWanted }
+
+// EndJob ends the part of one earlier job. If its inputs do not tell all that it has done, the job itself counts as a change.
+func (d *digest) EndJob(e EarlierJob, earlier *Job) {
+	b := append(d.Sum[:len(d.Sum):len(d.Sum)], byte(e.Use))
+	foldCounts := e.Use == AfterAll && earlier.Fold != ""
+	hasOtherTasks := earlier.Spawned > 0 || !earlier.IsMap()
+	if d.Position < earlier.Inputs || hasOtherTasks || foldCounts {
+		b = wire.AppendInt(wire.AppendString(b, earlier.ID), earlier.Created)
+	}
+	d.Sum = chunk.HashOf(b)
+}
+
+func (j *Job) NeedsRetry() bool { return j.Cancelled || j.Failed+j.FoldFailed > 0 }

@@ -1,0 +1,133 @@
+package record
+
+import (
+	"cmp"
+	"slices"
+
+	"farm/internal/work/warning/waiting"
+	"farm/scheduler/internal/placement"
+)
+
+// MustTask decodes the record of a finished task. It panics on an error, because the cause is a
+// bug or a damaged disk and the node must not continue.
+func MustTask(rec []byte) *Task {
+	t, err := DecodeTask(rec)
+	if err != nil {
+		panic("scheduler: finished task: " + err.Error())
+	}
+	return t
+}
+
+// AssignedTasks returns the tasks of the worker in the order of their assignment.
+func (w *Worker) AssignedTasks() []*Task {
+	out := slices.Clone(w.Tasks)
+	slices.SortFunc(out, func(a, b *Task) int { return cmp.Compare(a.Seq, b.Seq) })
+	return out
+}
+
+// WaitingSince returns the log time at which a task began to wait for its next or current attempt.
+// The records do not contain that time. So after Load it can be too early, for example by the time
+// for which the task has waited for its dependencies.
+func (t *Task) WaitingSince() int64 { return max(t.Ready, t.Submitted, t.NotBefore) }
+
+// LostAttempt is an attempt that had begun when its worker was lost.
+type LostAttempt struct {
+	Task           *Task
+	Number         uint32
+	Worker         string
+	Started, Ended int64 // log time
+}
+
+// LimitUsage is the usage of a limit that fills up over time. For a limit of each queue or
+// namespace, it is the usage of the fullest one.
+type LimitUsage struct {
+	Name      string
+	Used, Max uint64
+	Expires   bool   // at the limit, the farm removes old objects instead of refusing new ones
+	Object    string // the fullest queue, or the fullest namespace if it uses more than half of the limit; or empty
+}
+
+// Usage returns the usage of a limit at which the farm refuses client calls.
+func Usage[N int | int64 | uint64](name string, used, limit N) LimitUsage {
+	return LimitUsage{Name: name, Used: uint64(used), Max: uint64(limit)}
+}
+
+// Add makes an object the fullest one if it is.
+func (l *LimitUsage) Add(object string, used uint64) {
+	if used > l.Used || used == l.Used && object < l.Object {
+		l.Object, l.Used = object, used
+	}
+}
+
+// ServesHandlers reports whether the worker runs handlers instead of cells.
+func (w *Worker) ServesHandlers() bool { return w.Place.HasHandlers() }
+
+// RealRetention tells how long finished tasks without their own retention period really stay. Each time is in
+// nanoseconds and at most Retention. No limit has displaced a task of the class that has ended within that time.
+type RealRetention struct {
+	Tasks  int64 // succeeded and cancelled tasks that belong to no job
+	Jobs   int64 // jobs, and their succeeded and cancelled tasks
+	Failed int64 // failed tasks: the shortest time of all queues
+	// Queues has the queues whose failed tasks stay for less than Retention, by name.
+	Queues []QueueRetention
+}
+
+// QueueRetention is the time for which the failed tasks of a queue really stay.
+type QueueRetention struct {
+	Queue  string // empty for the queues that share their limit, because too many others have failed tasks
+	Failed int64
+}
+
+func (t *Task) DescribeBackoff() string {
+	switch {
+	case t.MemoryWait.AwaitsRepairs():
+		return AwaitedRepairs
+	case t.HasMemoryWait():
+		return AwaitedMemory
+	}
+	return "its next attempt, after a failure"
+}
+
+// DescribePause returns the end of the reason why a task waits in the line, if the next task to
+// start is another one whose queue is paused. Otherwise it returns "".
+func (n *Namespace) DescribePause(t *Task, p *placement.Placement) string {
+	for _, next := range n.Tasks[n.Running:] {
+		switch {
+		case next.State == Running: // a transaction
+		case next.ID != t.ID && next.Placing.Joined() && p.Obstacle(&next.Placing) == placement.Paused:
+			return ", behind task " + next.ID + " of queue " + next.Options.QueueName() + ", which is paused"
+		default:
+			return ""
+		}
+	}
+	return ""
+}
+
+// WaitReason is the reason why a task waits. Unlike the result of WaitsFor it has no details that
+// differ from task to task, so it can name a group.
+type WaitReason struct {
+	Text   string // empty if the task is not queued
+	Code   waiting.Cause
+	Remedy string
+	Stuck  bool // the task does not start until somebody acts
+	// Delayed and Limited report whether the task counts in the field of QueueInfo with that name.
+	Delayed, Limited bool
+	Blocked          bool // the task waits for the condition of farm.Wait
+}
+
+func (t *Task) hasTurnsOfLoop() bool { return t.Placing.Turns().Role == placement.OfLoop }
+func (t *Task) IsSingle() bool       { return t.Job == "" && !t.hasTurnsOfLoop() }
+
+// EarlierJobOfItsToken returns the first of the given tasks that belongs to another job of the task's
+// token, and that the task must follow. It returns nil if there is none.
+func (t *Task) EarlierJobOfItsToken(earlier []*Task) *Task {
+	for _, other := range earlier {
+		isOfOtherJob := other.Job != "" && other.Job != t.Job && other.By == t.By
+		keysTakeTurns := t.Placing.HasKey() && other.Placing.HasKey() && other.Options.Key != t.Options.Key
+		stagesTakeTurns := t.Job != "" && (t.IsOfStage() || other.IsOfStage()) // their inputs keep their places
+		if isOfOtherJob && !keysTakeTurns && !stagesTakeTurns && !t.hasTurnsOfLoop() {
+			return other
+		}
+	}
+	return nil
+}

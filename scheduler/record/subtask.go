@@ -1,0 +1,278 @@
+package record
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/source"
+	"farm/scheduler/since"
+)
+
+// Limits of tasks that submit tasks.
+const (
+	MaxSubmits     = 500     // submissions in one report
+	MaxSubmitBytes = 5 << 18 // bytes of their bodies and names
+	MaxDerived     = 40      // bytes of a derived ID after the first '/'
+)
+
+// MaxBroadcast replaces MaxSubmits from the level broadcasts on. So many small tasks are about one
+// portion, and MaxSubmitBytes still limits their bodies.
+const MaxBroadcast = 2000
+
+// SubmitLimit returns the greatest number of submissions in one report.
+func SubmitLimit(level uint64) int {
+	if level < since.Broadcasts {
+		return MaxSubmits
+	}
+	return MaxBroadcast
+}
+
+// SpawnedVersion is the record format of a job that has tasks from other tasks.
+const SpawnedVersion = 4
+
+// DerivedFrom reports whether id is a valid ID for a task without a chosen name that parent
+// submits. Such an ID begins with the ID of the first task in the line of parents. A '/' and up
+// to MaxDerived bytes of names follow, with '/' between them. Clients cannot create such an ID,
+// and it is never the ID of a fold task.
+func DerivedFrom(parent *Task, id string) bool {
+	if parent == nil {
+		return false
+	}
+	root, _, _ := strings.Cut(parent.ID, "/")
+	rest, ok := strings.CutPrefix(id, root+"/")
+	if !ok || len(rest) > MaxDerived {
+		return false
+	}
+	last := ""
+	for name := range strings.SplitSeq(rest, "/") {
+		last = name
+		if !ValidName(name) {
+			return false
+		}
+	}
+	return FoldID(root) != root+"/"+last
+}
+
+// AppendSubmits appends submissions, each encoded as a Submit.
+func AppendSubmits(b []byte, submits []*Submit) []byte {
+	b = wire.AppendUint(b, uint64(len(submits)))
+	for _, c := range submits {
+		b = wire.AppendBytes(b, c.AppendTo(nil))
+	}
+	return b
+}
+
+func ReadSubmits(r *wire.Reader) ([]*Submit, error) {
+	var out []*Submit
+	for range r.Count() {
+		b := r.Bytes()
+		if len(b) == 0 || b[0] == CmdCompleteSubmits || b[0] == cmdAccessed { // would allow endless nesting
+			return nil, wire.ErrCorrupt
+		}
+		sub := wire.NewReader(b)
+		c, err := DecodeCommand(sub)
+		if err != nil {
+			return nil, err
+		}
+		x, ok := c.(*Submit)
+		if !ok || sub.Done() != nil {
+			return nil, fmt.Errorf("%w: %T inside a report", wire.ErrCorrupt, c)
+		}
+		out = append(out, x)
+	}
+	return out, r.Err()
+}
+
+// In a chain, each task submits the next one. These tasks are the links of the chain.
+// Task.Depth counts them, and its limit stops a runaway recursion.
+//
+// A chain with delays is a timer, and has no end. Once the count has reached MaxDepth, a delayed link
+// therefore resets it. That link also begins a new trace, so nothing grows with the age of a timer.
+
+// Limits of chains.
+const (
+	MaxDepth        = 1000      // parents above a task without a namespace, below the level EndlessTimers
+	MaxMessageDepth = 1_000_000 // parents above any other task, such as a message of a simulation
+)
+
+// DepthAllowed checks that the chains of a task's submissions are not too long.
+func (t *Task) DepthAllowed(submits []*Submit, at Moment) Result {
+	if t.Depth < maxDepth(at.Level, submits) {
+		return Result{Code: OK}
+	}
+	if at.Level < since.EndlessTimers {
+		return Refuse(Limit, "the task has %d parents, one above the other, which is the limit: it cannot submit tasks", t.Depth)
+	}
+	if slices.ContainsFunc(submits, func(c *Submit) bool { return !c.IsTimerLink(t, at) }) {
+		return Refuse(Limit, "the task is step %d of a chain, which is the limit: end the recursion, or give its subtasks a delay", t.Depth)
+	}
+	return Result{Code: OK}
+}
+
+// maxDepth returns the number of parents that the submitted tasks can have.
+func maxDepth(level uint64, submits []*Submit) uint32 {
+	if level >= since.EndlessTimers {
+		return MaxMessageDepth
+	}
+	if level < since.Transactions || slices.ContainsFunc(submits, func(c *Submit) bool { return c.Namespace == "" }) {
+		return MaxDepth
+	}
+	return MaxMessageDepth
+}
+
+// IsTimerLink reports whether a subtask has a delay, or a start time after the submission of its parent. That time may
+// have passed already, because a link can take longer than the period of its timer.
+func (c *Submit) IsTimerLink(parent *Task, at Moment) bool {
+	startsLater := c.Options != nil && c.Options.At > 0 && at.LogTime(c.Options.At) > parent.Submitted
+	return c.Delay > 0 || startsLater
+}
+
+// restartsChain reports whether a subtask begins the count of its chain again.
+func (c *Submit) restartsChain(parent *Task, at Moment) bool {
+	return at.Level >= since.EndlessTimers && parent.Depth >= MaxDepth && c.IsTimerLink(parent, at)
+}
+
+// DepthOf returns the Depth of a new subtask. It is never 0, which means that a client has submitted the task.
+func (c *Submit) DepthOf(parent *Task, at Moment) uint32 {
+	if c.restartsChain(parent, at) {
+		return 1
+	}
+	return parent.Depth + 1
+}
+
+// WithoutOldTrace returns a submission without the trace of its parent if it restarts its chain.
+func (c *Submit) WithoutOldTrace(parent *Task, at Moment) *Submit {
+	if c.Options == nil || !c.restartsChain(parent, at) {
+		return c
+	}
+	x, o := *c, *c.Options
+	o.Trace, x.Options = "", &o
+	return &x
+}
+
+// Origin returns the ID of the client's task that has caused a message, or "".
+func (t *Task) Origin() string {
+	if t == nil || t.Options == nil {
+		return ""
+	}
+	return t.Options.Origin
+}
+
+// SetOrigin gives a new subtask the origin of its parent. A task that has neither a parent nor a
+// job becomes the origin itself, if it or the subtask has a namespace.
+func (t *Task) SetOrigin(c *Submit, parent *Task, at Moment) {
+	if t.Source().Tied() { // a reply gets its origin in markReplied
+		return
+	}
+	origin := parent.Origin()
+	usesNamespace := parent.Namespace != "" || t.Namespace != ""
+	if parent.Parent == "" && parent.Job == "" && usesNamespace {
+		origin = parent.ID
+	}
+	if at.Level >= since.MessageOrigins && origin != "" && !c.IsTimerLink(parent, at) {
+		t.EnsureOptions().Origin = origin
+	}
+}
+
+// IsFailedMessage reports whether a task with an origin has failed or was cancelled. A request does
+// not count if its reply gets that outcome, because the sender then handles it.
+func (t *Task) IsFailedMessage() bool {
+	hasFailed := t.State == Failed || t.State == Cancelled
+	return t.Origin() != "" && hasFailed && !t.Tie().Replied
+}
+
+func FailuresFrom(origin string) string  { return "go/" + origin + " " }
+func FailuresIn(namespace string) string { return "gn/" + namespace + " " }
+
+// ListingKeys returns the keys of the records that list a finished task as a message with files, as a
+// failed input, as a failure of its step, and as a failed message. The newest failed message sorts first.
+func (t *Task) ListingKeys() (keys []string) {
+	if k := t.Link(); k != nil && k.createdFiles {
+		keys = append(keys, t.createdFilesKey())
+	}
+	if t.State == Failed && t.Options.FingerprintOrNil().HasInput() && !t.OnlySkipped() {
+		keys = append(keys, t.FailedInputKey())
+	}
+	if t.hasFailedInStep() {
+		keys = append(keys, StepFailureKey(t.Link().Serial, t.Link().Sent))
+	}
+	if !t.IsFailedMessage() {
+		return keys
+	}
+	order := string(binary.BigEndian.AppendUint64(nil, ^t.Order))
+	return append(keys, FailuresFrom(t.Origin())+order, FailuresIn(t.Namespace)+order)
+}
+
+// StartsInOrder reports whether a client has submitted a task to run at once, so that no later task of its namespace
+// has run before it. No rule depends on it.
+func (t *Task) StartsInOrder() bool {
+	return t.Source() == source.Client && len(t.Timing().After) == 0 && t.Timing().RetryID == nil
+}
+
+// Sending records how a message was sent. From the level OrderedMessages on, the messages of steps have
+// it, and so do the tasks that may have to follow them (loops/step_order.go). It keeps the facts that are
+// gone when the sender's task expires, or when a loop lends the message its own options.
+//
+// For example, a loop has the group shop0 and shop1. Its part in shop0 sends "pay" to the namespace
+// bank, which sends "credit" to a supplier and asks for one licence. The sending of "credit" says:
+//
+//   - from is "bank". While the loop withholds "credit", a later message from the bank to that supplier
+//     waits too.
+//   - stays is true. An undo of the loop does not restore the bank, so it must keep "credit".
+//   - requires has the licence, so "credit" still asks for it after a resumption with other resources.
+type Sending struct {
+	From     string        // namespace of the sender; empty if there is none
+	Requires *Requirements // as the sender has stated them, without those of a loop or a resumption
+	Stays    bool          // an undo of the step does not take back all changes of the sender
+	OfLoop   bool          // a loop decides its order
+	InWave   bool          // with OfLoop: it has not been in a line yet
+	Place    uint64        // among the latecomers, on the scale of Counters.Order; 0 if it is none
+}
+
+var noSending Sending // never changed
+
+// Sending returns noSending for a task without that option.
+func (t *Task) Sending() *Sending {
+	if t.Options == nil || t.Options.Sending == nil {
+		return &noSending
+	}
+	return t.Options.Sending
+}
+
+// KnowsSender is false for a message of an earlier level, also if it has had a place since.
+func (x *Sending) KnowsSender() bool { return x.From != "" || x.Stays }
+
+func (t *Task) Route() Route {
+	if t.Namespace == "" {
+		return Route{}
+	}
+	return Route{From: t.Sending().From, To: t.Namespace}
+}
+
+func (x *Sending) append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendString(b, x.From), x.Place)
+	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.Stays), x.OfLoop), x.InWave)
+	if x.Requires != nil {
+		b = x.Requires.append(b)
+	}
+	return b
+}
+
+func readSending(r *wire.Reader) *Sending {
+	x := &Sending{From: r.String(), Place: r.Uint(), Stays: r.Bool(), OfLoop: r.Bool(), InWave: r.Bool()}
+	if len(r.Rest()) > 0 {
+		x.Requires = readRequirements(r)
+	}
+	return x
+}
+
+// RecordSending marks a message of a step, before a loop lends it any options.
+func (t *Task) RecordSending(from string, stays bool, level uint64) {
+	if level >= since.OrderedMessages {
+		inLoop := t.Link().InLoop
+		t.Options.Sending = &Sending{From: from, Requires: t.Options.Requires, Stays: stays, OfLoop: inLoop, InWave: inLoop}
+	}
+}

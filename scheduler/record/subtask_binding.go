@@ -1,0 +1,138 @@
+package record
+
+import (
+	"farm/internal/base/wire"
+	"farm/internal/work/source"
+	"farm/scheduler/since"
+)
+
+// TimerChange sets or cancels a named timer of the namespace in which a method has run.
+type TimerChange struct {
+	Name string
+	Task string // ID of a submission of the same report; empty: cancel the timer
+}
+
+// Tie has the part of a message in a timer or in a request. Only one of timer, request and reply is set.
+type Tie struct {
+	Timer   string // of a named timer: its name
+	Request string // of a reply: the ID of its request
+	Reply   string // of a request: the ID of its reply
+	Sender  string // of a request: the namespace of its reply
+	Replied bool   // of a request: it has ended, and its reply has that outcome
+	Ended   bool   // of a named timer or a reply: its object has cancelled it
+	lent    uint32 // of a request: the number of its Retries that come from a step, see RetriesAfter
+}
+
+func (x *Tie) append(b []byte) []byte {
+	for _, text := range []string{x.Timer, x.Request, x.Reply, x.Sender} {
+		b = wire.AppendString(b, text)
+	}
+	b = wire.AppendBool(wire.AppendBool(b, x.Replied), x.Ended)
+	if x.lent > 0 {
+		b = wire.AppendUint(b, uint64(x.lent))
+	}
+	return b
+}
+
+func readTie(r *wire.Reader) *Tie {
+	x := &Tie{Timer: r.String(), Request: r.String(), Reply: r.String(), Sender: r.String(), Replied: r.Bool(), Ended: r.Bool()}
+	if len(r.Rest()) > 0 {
+		x.lent = uint32(r.Uint())
+	}
+	return x
+}
+
+var noTie Tie // never changed
+
+// Tie returns noTie for a task that is no named timer, request or reply.
+func (t *Task) Tie() *Tie {
+	if t.Options == nil || t.Options.Tie == nil {
+		return &noTie
+	}
+	return t.Options.Tie
+}
+
+// Ties returns the name of a named timer, the request of a reply, and the reply of a request. At most one is not empty.
+func (t *Task) Ties() (timer, request, reply string) {
+	x := t.Tie()
+	return x.Timer, x.Request, x.Reply
+}
+
+// TieName returns the name in the record of a tied task.
+func (t *Task) TieName() string {
+	if t.Source() == source.Reply {
+		return ReplyName(t.ID)
+	}
+	return t.Tie().Timer
+}
+
+func ReplyName(id string) string { return "/" + id }
+
+func TieKey(namespace, name string) string { return "ot/" + namespace + " " + name }
+
+// IsOwed reports whether a task is cancelled, and of a source for which its object keeps waiting.
+func (t *Task) IsOwed() bool { return t.State == Cancelled && t.Source().Owed() }
+
+func (c *Complete) HasTies() bool { return len(c.Timers)+len(c.Replies) > 0 }
+
+func (c *Complete) appendTies(b []byte) []byte {
+	if !c.HasTies() {
+		return b
+	}
+	b = wire.AppendUint(append(b, cmdTies), uint64(len(c.Timers)))
+	for _, x := range c.Timers {
+		b = wire.AppendString(wire.AppendString(b, x.Name), x.Task)
+	}
+	return AppendStrings(b, c.Replies)
+}
+
+// readTiedComplete reads a Complete after the type byte cmdTies.
+func readTiedComplete(r *wire.Reader) (*Complete, error) {
+	var timers []TimerChange
+	for range r.Count() {
+		timers = append(timers, TimerChange{Name: r.String(), Task: r.String()})
+	}
+	replies := ReadStrings(r)
+	next := r.Byte()
+	if next == cmdTies || len(timers)+len(replies) == 0 {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := readComplete(next, r)
+	if err != nil {
+		return nil, err
+	}
+	c.Timers, c.Replies = timers, replies
+	return c, nil
+}
+
+// NeedsRepair reports whether a request has failed without an answer of its method, and although it is still wanted.
+func (t *Task) NeedsRepair() bool {
+	verdict := t.verdict()
+	isGivenUp := t.Cancelling || verdict == source.Expired || verdict == source.Dependency
+	return t.State == Failed && !isGivenUp && t.Failure().Kind != source.Returned
+}
+
+// BorrowRetries raises the retries of a task to those of its step.
+func (t *Task) BorrowRetries(retries uint32, level uint64) {
+	if retries <= t.Retries {
+		return
+	}
+	if level >= since.SingleAnswers && t.Source() == source.Request {
+		t.Options.Tie.lent += retries - t.Retries
+	}
+	t.Retries = retries
+}
+
+// RetriesAfter returns the number of retries that apply to a kind of failure.
+//
+// The retries of a step are meant for crashes, but the error that a request returns is an answer, such
+// as "the card was declined". Only its sender knows whether asking again is safe. So in a loop with four
+// retries, a request that panics has five attempts, and a declined one has one, unless the sender has
+// asked for more. Retries that were lent below the level SingleAnswers count as the sender's, because
+// no record tells them apart.
+func (t *Task) RetriesAfter(kind source.Failure) uint32 {
+	if kind == source.Returned {
+		return t.Retries - t.Tie().lent
+	}
+	return t.Retries
+}

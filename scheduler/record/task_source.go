@@ -1,0 +1,440 @@
+package record
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
+	"farm/internal/work/source"
+	"farm/scheduler/since"
+)
+
+// From the level RecordedSources on, a new task records why it exists, whether a client waits for
+// it, and later the kind of its failure. The rules look these facts up in the table of package
+// source. A task from an earlier level never gets such a record, also after the level has risen:
+// InferredFacts works them out as those levels did.
+
+// TaskFacts has the keys to the table of package source. The zero value means that a task has none recorded.
+type TaskFacts struct {
+	Source     source.Source
+	Awaited    bool // a client has waited; calls and requests have their own marks, see isAwaited
+	unreported bool // see Submit.Unreported
+	HasReceipt bool // its success has left one, see receipts/ledger.go
+	failure    LastFailure
+}
+
+// LastFailure is the kind of the newest cause of a task.
+type LastFailure struct {
+	Kind source.Failure
+	Code Code // of the kind Refused
+}
+
+// factsVersion is the mark before the rest of the record of a task with TaskFacts.
+const factsVersion = 100
+
+// The values of the byte that says whether a client has waited.
+const (
+	notWaited byte = iota
+	surelyWaited
+	mayHaveWaited
+
+	receiptBit byte = 0x80 // joins them for TaskFacts.HasReceipt
+)
+
+func (f TaskFacts) append(b []byte) []byte {
+	if f.Source == 0 {
+		return b
+	}
+	waited := notWaited
+	if f.Awaited {
+		waited = surelyWaited
+	} else if f.unreported {
+		waited = mayHaveWaited
+	}
+	if f.HasReceipt {
+		waited |= receiptBit
+	}
+	b = append(b, factsVersion, byte(f.Source), waited, byte(f.failure.Kind))
+	if f.failure.Kind == source.Refused {
+		b = append(b, byte(f.failure.Code))
+	}
+	return b
+}
+
+// readTaskFacts returns the zero value if the record of a task does not continue with the mark.
+func readTaskFacts(r *wire.Reader) (f TaskFacts, err error) {
+	if rest := r.Rest(); len(rest) == 0 || rest[0] != factsVersion {
+		return f, nil
+	}
+	r.Byte()
+	f.Source = source.Source(r.Byte())
+	waited := r.Byte()
+	f.HasReceipt, waited = waited&receiptBit != 0, waited&^receiptBit
+	f.Awaited, f.unreported = waited == surelyWaited, waited == mayHaveWaited
+	f.failure.Kind = source.Failure(r.Byte())
+	if f.failure.Kind == source.Refused {
+		f.failure.Code = Code(r.Byte())
+	}
+	if !f.Source.Known() || waited > mayHaveWaited || f.failure.Kind > source.Skipped {
+		return f, wire.ErrCorrupt
+	}
+	return f, nil
+}
+
+// Source returns the reason why the task exists.
+func (t *Task) Source() source.Source {
+	if t.Facts.Source == 0 {
+		return t.InferredFacts().Source
+	}
+	return t.Facts.Source
+}
+
+func (t *Task) Failure() LastFailure {
+	if t.Facts.Source == 0 {
+		return t.InferredFacts().failure
+	}
+	return t.Facts.failure
+}
+
+// RecordSource gives a new task its facts, once it has its times. parent is nil for a client or schedule.
+func (t *Task) RecordSource(c *Submit, parent *Task, at Moment) {
+	if at.Level < since.RecordedSources {
+		return
+	}
+	startsLate, awaited := t.StartsLate(), c.Awaited && !c.Scheduled
+	if parent != nil {
+		startsLate = c.IsTimerLink(parent, at)
+		awaited = t.Job != "" && t.Job == parent.Job && parent.Facts.Awaited
+	}
+	t.Facts = TaskFacts{Source: t.classify(c.Scheduled, startsLate), Awaited: awaited}
+	t.Facts.unreported = c.Unreported && !awaited
+}
+
+// classify returns the source of a task, given the two facts that its fields do not keep.
+func (t *Task) classify(scheduled, startsLate bool) source.Source {
+	switch x := t.Tie(); {
+	case t.Job != "":
+		return source.Job
+	case x.Timer != "":
+		return source.NamedTimer
+	case x.Reply != "":
+		return source.Request
+	case x.Request != "":
+		return source.Reply
+	case scheduled:
+		return source.Schedule
+	case startsLate && t.Parent != "" && t.CallsMethod():
+		return source.Timer
+	case startsLate:
+		return source.Delayed
+	case t.Parent != "" && t.Namespace != "":
+		return source.Message
+	case t.Parent != "":
+		return source.Subtask
+	case t.CallsMethod() && !t.Options.HasProgram():
+		return source.Call
+	}
+	return source.Client
+}
+
+// InferredFacts returns the facts of a task from a level below RecordedSources. Those levels take
+// each ID of a certain form for a schedule's, and do not know who has waited.
+func (t *Task) InferredFacts() TaskFacts {
+	scheduled := t.Parent == "" && IsScheduledID(t.ID)
+	return TaskFacts{Source: t.classify(scheduled, t.StartsLate()), failure: DecodeFailure(t.NewestCause())}
+}
+
+// FailureWords has the words with which the causes of some kinds begin.
+var FailureWords = [...]string{
+	source.Returned:    kinds.ReturnedError,
+	source.Expired:     "expired",
+	source.Dependency:  "dependency",
+	source.Interrupted: "interrupted",
+	source.Skipped:     "skipped",
+}
+
+// KindMark separates the kind from the detail in a cause.
+const KindMark = ": "
+
+// DecodeFailure reads the format "KIND: DETAIL", in which a Complete and the records of earlier levels
+// carry a failure.
+func DecodeFailure(cause string) LastFailure {
+	if cause == "" { // as for most tasks
+		return LastFailure{}
+	}
+	word, _, hasDetail := strings.Cut(cause, KindMark)
+	if code := slices.Index(codeNames[:], word); code > 0 {
+		return LastFailure{source.Refused, Code(code)}
+	}
+	if kind := slices.Index(FailureWords[:source.Refused], word); kind > 0 && hasDetail { // only Step gives the later kinds
+		return LastFailure{Kind: source.Failure(kind)}
+	}
+	return LastFailure{}
+}
+
+// MayBeSeen reports whether a client may know that a task has failed or is cancelled. That includes
+// the tasks for which farm cannot tell: nothing records who reads the results of a job, and earlier
+// levels and clients do not report each wait.
+func (t *Task) MayBeSeen() bool {
+	kind := t.Failure().Kind
+	if t.State == Cancelled {
+		kind = source.Other
+	}
+	isAnswered := t.CallerIs(CallerOnlyCalls) || t.Tie().Replied
+	if isAnswered || t.hearingOf(kind) != source.Unheard {
+		return true
+	}
+	return t.Source() == source.Job || t.mayLackWait()
+}
+
+// Some cautions depend on what has happened after a failure. A rental tells its bike "taken", and
+// that message fails. It then says "parked", which succeeds. A retry of the first message would leave
+// the bike taken for ever, but the history of the bike forgets the second one after ten versions.
+//
+// So from the level RecordedSequels on, a task that fails or is cancelled watches a few subjects. Each
+// subject has a record for as long as it is watched, with the newest event:
+//
+//	gl/m <receiver> <sender>   a message has succeeded
+//	gl/k <unique key>          a task with the key has succeeded
+//	gl/n <namespace>           the namespace was removed
+//
+// A retry copies these facts into the task, so that they are still there if it fails again. No rule
+// of the state machine depends on them.
+const SequelPrefix = "gl/"
+
+// SequelSet is a set of things that can follow the failure of a task.
+type SequelSet uint8
+
+const (
+	LaterMessage SequelSet = 1 << iota
+	KeySuccess
+	NamespaceRemoval
+	DeadlineRemoval // by a retry; it needs no record
+)
+
+// watchedSequels are those with a record.
+var watchedSequels = []SequelSet{LaterMessage, KeySuccess, NamespaceRemoval}
+
+// Sequels is the option of a task that has failed or was cancelled, or needs its sender for that case. It is replaced, and never changed.
+type Sequels struct {
+	sender  string    // see RecordSender
+	Watched SequelSet // the records count the task
+	known   SequelSet // these had happened before a retry
+}
+
+func (x *Sequels) append(b []byte) []byte {
+	return append(wire.AppendString(b, x.sender), byte(x.Watched), byte(x.known))
+}
+
+func readSequels(r *wire.Reader) *Sequels {
+	return &Sequels{sender: r.String(), Watched: SequelSet(r.Byte()), known: SequelSet(r.Byte())}
+}
+
+// Sequels returns a copy of that option, or the zero value.
+func (t *Task) Sequels() Sequels {
+	if t.Options == nil || t.Options.sequels == nil {
+		return Sequels{}
+	}
+	return *t.Options.sequels
+}
+
+// subjectOf returns the key of the record for one of the watchedSequels.
+func (t *Task) subjectOf(x SequelSet) string {
+	switch x {
+	case LaterMessage:
+		return SequelPrefix + "m " + t.Namespace + " " + t.sender()
+	case KeySuccess:
+		return SequelPrefix + "k " + t.Options.Unique.Key
+	}
+	return removalSubject(t.Namespace)
+}
+
+func removalSubject(namespace string) string { return SequelPrefix + "n " + namespace }
+
+// sender returns the namespace that has sent a message, or "" for any other task. A sender without a
+// namespace is known by its task.
+func (t *Task) sender() string {
+	if t.Source() != source.Message && t.Source() != source.Request {
+		return ""
+	}
+	if from := t.SendingNamespace(); from != "" {
+		return from
+	}
+	return "/" + t.Parent
+}
+
+func (t *Task) SendingNamespace() string {
+	if t.IsOwnMessage() {
+		return t.Namespace
+	}
+	return cmp.Or(t.SentFrom(), t.Sending().From, t.Sequels().sender)
+}
+
+// RecordSender marks a new message of a cell outside all steps. Other messages know their sender already.
+func (t *Task) RecordSender(parent *Task, level uint64) {
+	lacksSender := level >= since.RecordedSequels && t.Source() == source.Message && t.SendingNamespace() == ""
+	if lacksSender && parent.Namespace != "" {
+		t.EnsureOptions().sequels = &Sequels{sender: parent.Namespace}
+	}
+}
+
+// SequelRecord is the record of a subject. Its newest event has a log time, and an order that decides
+// between equal times. For a message, they are those of its submission.
+type SequelRecord struct {
+	watchers uint64
+	time     int64
+	order    uint64
+}
+
+func (x SequelRecord) isAfter(time int64, order uint64) bool {
+	return cmp.Or(cmp.Compare(x.time, time), cmp.Compare(x.order, order)) > 0
+}
+
+func DecodeSequel(b []byte) (x SequelRecord, err error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != RecordVersion {
+		return x, &VersionError{"record of the events after a failure", v, RecordVersion}
+	}
+	x = SequelRecord{watchers: r.Uint(), time: r.Int(), order: r.Uint()}
+	return x, r.Done()
+}
+
+// SequelList reads and writes the records of all subjects.
+type SequelList struct{ Rec Records }
+
+// get returns the zero value for a subject that nobody watches. It panics if the record is damaged.
+func (l SequelList) get(subject string) SequelRecord {
+	b := l.Rec.Get(subject)
+	if b == nil {
+		return SequelRecord{}
+	}
+	x, err := DecodeSequel(b)
+	if err != nil {
+		panic("scheduler: events after a failure: " + err.Error())
+	}
+	return x
+}
+
+func (l SequelList) put(subject string, x SequelRecord) {
+	if x.watchers == 0 {
+		l.Rec.Delete(subject)
+		return
+	}
+	b := wire.AppendUint([]byte{RecordVersion}, x.watchers)
+	l.Rec.Put(subject, wire.AppendUint(wire.AppendInt(b, x.time), x.order))
+}
+
+// note records an event if its subject is watched.
+func (l SequelList) note(subject string, time int64, order uint64) {
+	if x := l.get(subject); x.watchers > 0 && !x.isAfter(time, order) {
+		l.put(subject, SequelRecord{watchers: x.watchers, time: time, order: order})
+	}
+}
+
+// NoteRemoval records that a namespace is removed.
+func (l SequelList) NoteRemoval(namespace string, at Moment) {
+	if at.Level >= since.RecordedSequels {
+		l.note(removalSubject(namespace), at.Now, 0)
+	}
+}
+
+// NoteSuccess records that a task has succeeded. A message counts even if it has changed no variable:
+// the bike above was still parked when the second message said so.
+func (l SequelList) NoteSuccess(t *Task, level uint64) {
+	if level < since.RecordedSequels {
+		return
+	}
+	if t.sender() != "" {
+		l.note(t.subjectOf(LaterMessage), t.Submitted, t.Order)
+	}
+	if t.Options.UniqueOrNil() != nil {
+		l.note(t.subjectOf(KeySuccess), t.Finished, 0)
+	}
+}
+
+// Watch lets a task that has just failed or was cancelled watch its subjects. n is its namespace, which
+// need not exist.
+func (l SequelList) Watch(t *Task, n *Namespace) {
+	if t.Job != "" { // it always has a caution
+		return
+	}
+	x := t.Sequels()
+	if t.sender() != "" {
+		x.Watched |= LaterMessage
+	}
+	if t.Options.UniqueOrNil() != nil {
+		x.Watched |= KeySuccess
+	}
+	// Two kinds of tasks do not watch for the removal of their namespace. Answers and replaced timers are
+	// frequent, and have another caution that lasts. A message to an object that does not exist yet needs
+	// its caution only until that object exists.
+	hasLastingCaution := t.MayBeSeen() || t.Source().Tied()
+	if n.Exists() && t.Kind != Drop && !hasLastingCaution {
+		x.Watched |= NamespaceRemoval
+	}
+	if x.Watched == 0 {
+		return
+	}
+	t.EnsureOptions().sequels = &x
+	for _, sequel := range watchedSequels {
+		if x.Watched&sequel != 0 {
+			record := l.get(t.subjectOf(sequel))
+			record.watchers++
+			l.put(t.subjectOf(sequel), record)
+		}
+	}
+}
+
+// Unwatch is the opposite of watch. The task keeps what has happened so far, in case it runs again.
+func (l SequelList) Unwatch(t *Task) {
+	x := t.Sequels()
+	if x.Watched == 0 {
+		return
+	}
+	known := l.Of(t)
+	for _, sequel := range watchedSequels {
+		if x.Watched&sequel != 0 {
+			record := l.get(t.subjectOf(sequel))
+			record.watchers--
+			l.put(t.subjectOf(sequel), record)
+		}
+	}
+	t.EndWatch(known)
+}
+
+// EndWatch follows the removal of a task from the records of its subjects.
+func (t *Task) EndWatch(known SequelSet) {
+	if t.Sequels().Watched != 0 {
+		t.keepSequels(known)
+	}
+}
+
+// keepSequels adds facts that a task keeps through its retries. The task watches nothing afterwards.
+func (t *Task) keepSequels(known SequelSet) {
+	x := Sequels{sender: t.Sequels().sender, known: t.Sequels().known | known}
+	t.EnsureOptions().sequels = nil
+	if x != (Sequels{}) {
+		t.Options.sequels = &x
+	}
+}
+
+// Of returns what has followed the failures of a task.
+func (l SequelList) Of(t *Task) SequelSet {
+	x := t.Sequels()
+	for _, sequel := range watchedSequels {
+		if x.Watched&sequel == 0 {
+			continue
+		}
+		record := l.get(t.subjectOf(sequel))
+		hasFollowed := record.time >= t.Finished
+		if sequel == LaterMessage {
+			hasFollowed = record.isAfter(t.Submitted, t.Order)
+		}
+		if hasFollowed {
+			x.known |= sequel
+		}
+	}
+	return x.known
+}

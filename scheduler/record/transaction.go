@@ -1,0 +1,316 @@
+package record
+
+import (
+	"slices"
+	"sort"
+	"strings"
+
+	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
+	"farm/scheduler/since"
+)
+
+// Limits of transactions.
+const (
+	MaxImports   = 1_024 // namespaces that a task imports
+	MaxConflicts = 3     // attempts with outdated reads before a transaction also queues for these
+)
+
+// Import is a namespace that a task uses besides its own.
+type Import struct {
+	Name    string
+	Written bool
+	Absent  bool // the namespace had no line when the task took its places
+}
+
+// Sharing describes how a task shares state with others. A submission sets only Imports.
+type Sharing struct {
+	Imports   []Import // sorted by name
+	Conflicts uint32   // attempts since the last wait whose reads were outdated
+	Blocked   bool     // the task waits until one of its namespaces changes, see scheduler/transaction_wait.go
+	RerunBy   string   // namespace that caused the newest rerun
+
+	Condition Condition // of the last wait, see scheduler/transaction_wait.go
+	Granted   bool      // see scheduler/transaction.go
+	Barred    []string  // tokens whose workers must not get the task, see scheduler/worker.go
+	InAdvance bool      // see scheduler/transaction.go
+}
+
+func (x *Sharing) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(x.Imports)))
+	for _, im := range x.Imports {
+		b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, im.Name), im.Written), im.Absent)
+	}
+	b = wire.AppendString(wire.AppendBool(wire.AppendUint(b, uint64(x.Conflicts)), x.Blocked), x.RerunBy)
+	if x.Granted || x.Condition != (Condition{}) || len(x.Barred) > 0 || x.InAdvance { // only from level 3
+		b = x.Condition.append(wire.AppendBool(b, x.Granted))
+	}
+	if len(x.Barred) > 0 || x.InAdvance {
+		b = AppendStrings(b, x.Barred)
+	}
+	if x.InAdvance {
+		b = wire.AppendBool(b, true)
+	}
+	return b
+}
+
+func readSharing(r *wire.Reader) *Sharing {
+	x := &Sharing{}
+	for range r.Count() {
+		x.Imports = append(x.Imports, Import{r.String(), r.Bool(), r.Bool()})
+	}
+	x.Conflicts, x.Blocked, x.RerunBy = uint32(r.Uint()), r.Bool(), r.String()
+	if len(r.Rest()) > 0 {
+		x.Granted, x.Condition = r.Bool(), readCondition(r)
+	}
+	if len(r.Rest()) > 0 {
+		x.Barred = ReadStrings(r)
+	}
+	if len(r.Rest()) > 0 {
+		x.InAdvance = r.Bool()
+	}
+	return x
+}
+
+// Imports returns the imports in the options, which can be nil.
+func (o *TaskOptions) Imports() []Import {
+	if o == nil || o.Sharing == nil {
+		return nil
+	}
+	return o.Sharing.Imports
+}
+
+// ImportNames returns the names of the imported namespaces. o can be nil.
+func (o *TaskOptions) ImportNames() (names []string) {
+	for _, im := range o.Imports() {
+		names = append(names, im.Name)
+	}
+	return names
+}
+
+// IsTransaction reports whether the task imports namespaces.
+func (t *Task) IsTransaction() bool { return len(t.Options.Imports()) > 0 }
+
+// Home returns the namespace with which the task is placed on a worker. It is empty for private
+// tasks, for transactions, and while the task is blocked.
+func (t *Task) Home() string {
+	if t.IsTransaction() || t.Blocked() {
+		return ""
+	}
+	return t.Namespace
+}
+
+// Namespaces returns the imports of a task and then its own namespace, if it has one.
+func (t *Task) Namespaces() []string {
+	if t.Namespace == "" {
+		return t.Options.ImportNames()
+	}
+	return append(t.Options.ImportNames(), t.Namespace)
+}
+
+// Sharing returns the task's Sharing, and creates it if necessary.
+func (t *Task) Sharing() *Sharing {
+	if t.EnsureOptions().Sharing == nil {
+		t.Options.Sharing = &Sharing{}
+	}
+	return t.Options.Sharing
+}
+
+func (t *Task) FindImport(name string) (int, bool) {
+	return slices.BinarySearchFunc(t.Options.Imports(), name, func(im Import, name string) int { return strings.Compare(im.Name, name) })
+}
+
+// Uses reports whether a namespace is the task's own or one of its imports.
+func (t *Task) Uses(name string) bool {
+	_, found := t.FindImport(name)
+	return found || name == t.Namespace
+}
+
+// AddImports adds the namespaces of an attempt to the imports of a task that is in no line.
+func (t *Task) AddImports(a *Access) {
+	add := func(name string, written bool) {
+		switch i, found := t.FindImport(name); {
+		case name == t.Namespace:
+		case !found:
+			t.Sharing().Imports = slices.Insert(t.Sharing().Imports, i, Import{Name: name, Written: written})
+		case written:
+			t.Sharing().Imports[i].Written = true
+		}
+	}
+	for _, r := range a.Reads {
+		add(r.Namespace, false)
+	}
+	for i := range a.Writes {
+		add(a.Writes[i].Namespace, true)
+	}
+}
+
+// Write is the change of one namespace in a transaction.
+type Write struct {
+	Namespace string
+	Delta     Delta // without conditions
+	// Drop removes the namespace first, so a Delta that is not empty begins a new one. It needs the level RemovingCommits.
+	Drop bool
+}
+
+// Access lists the reads and writes of a transaction. It needs the level Transactions.
+type Access struct {
+	Reads  []Stamp
+	Writes []Write // sorted by namespace
+}
+
+// AppendTo appends the encoded access. That is also the Body of a Commit task.
+func (a *Access) AppendTo(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(a.Reads)))
+	for _, r := range a.Reads {
+		b = wire.AppendInt(wire.AppendUint(wire.AppendString(b, r.Namespace), r.Version), r.Changed)
+	}
+	b = wire.AppendUint(b, uint64(len(a.Writes)))
+	for i := range a.Writes {
+		w := &a.Writes[i]
+		b = w.Delta.appendParts(w.Delta.append(wire.AppendString(b, w.Namespace)))
+	}
+	if a.Drops() {
+		b = append(b, cmdDrops)
+		for i := range a.Writes {
+			b = wire.AppendBool(b, a.Writes[i].Drop)
+		}
+	}
+	return b
+}
+
+// Drops reports whether the transaction removes a namespace.
+func (a *Access) Drops() bool {
+	return slices.ContainsFunc(a.Writes, func(w Write) bool { return w.Drop })
+}
+
+// OnlyDrops reports whether the write removes its namespace and begins no new one.
+func (w *Write) OnlyDrops() bool { return w.Drop && w.Delta.Empty() }
+
+func ReadAccess(r *wire.Reader) *Access {
+	a := &Access{}
+	for range r.Count() {
+		a.Reads = append(a.Reads, Stamp{r.String(), r.Uint(), r.Int()})
+	}
+	for range r.Count() {
+		w := Write{Namespace: r.String(), Delta: readChange(r)}
+		w.Delta.readParts(r)
+		a.Writes = append(a.Writes, w)
+	}
+	if rest := r.Rest(); len(rest) > 0 && rest[0] == cmdDrops {
+		r.Byte()
+		for i := range a.Writes {
+			a.Writes[i].Drop = r.Bool()
+		}
+	}
+	return a
+}
+
+// decodeAccessed decodes an Access and the Complete to which it belongs.
+func decodeAccessed(r *wire.Reader) (Command, error) {
+	a, t := ReadAccess(r), r.Byte()
+	c, err := readComplete(t, r)
+	if err != nil {
+		return nil, err
+	}
+	c.Access = a
+	return c, r.Err()
+}
+
+// CommitTask returns the submission of a task that applies the writes if the reads are current.
+func (a *Access) CommitTask(id string) *Submit {
+	var t Task
+	t.AddImports(a)
+	return &Submit{ID: id, Kind: Commit, Body: a.AppendTo(nil), Options: t.Options}
+}
+
+// NewNames returns the namespaces of the access that a task does not use yet.
+func (a *Access) NewNames(t *Task) (names []string) {
+	add := func(name string) {
+		if name == "" || !t.Uses(name) {
+			names = append(names, name)
+		}
+	}
+	for _, r := range a.Reads {
+		add(r.Namespace)
+	}
+	for i := range a.Writes {
+		add(a.Writes[i].Namespace)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// ReservationLease is the time for which a reservation lasts without a renewal, in nanoseconds.
+const ReservationLease = 10 * Second
+
+// Reserve returns the submission of a reservation.
+func Reserve(id string, namespaces []string) *Submit {
+	var t Task
+	a := &Access{}
+	for _, name := range namespaces {
+		a.Writes = append(a.Writes, Write{Namespace: name})
+	}
+	t.AddImports(a)
+	t.EnsureOptions().Within = ReservationLease
+	return &Submit{ID: id, Kind: Commit, Options: t.Options}
+}
+
+// Reserves reports whether the task is a reservation whose Commit has not arrived.
+func (t *Task) Reserves() bool {
+	return t.Kind == Commit && len(t.Body) == 0 && t.Timing().Within > 0
+}
+
+// Granted reports whether the task is a reservation that holds its namespaces.
+func (t *Task) Granted() bool {
+	return t.Kind == Commit && t.IsTransaction() && t.Options.Sharing.Granted
+}
+
+// InAdvance reports whether a running transaction was assigned while an earlier one of its series ran.
+func (t *Task) InAdvance() bool {
+	return t.IsTransaction() && t.Options.Sharing.InAdvance
+}
+
+// Predecessor returns the transaction before a running one in its series, or nil.
+func (t *Task) Predecessor() *Task {
+	series := t.Series()
+	if i, _ := slices.BinarySearchFunc(series, t, CompareInLine); i > 0 {
+		return series[i-1]
+	}
+	return nil
+}
+
+// Series returns the series of a running transaction. It is empty for tasks without places. A change of the lines
+// makes it invalid.
+func (t *Task) Series() []*Task {
+	if len(t.Places) == 0 || t.State != Running {
+		return nil
+	}
+	line := t.Places[0].Tasks
+	return line[:sort.Search(len(line), func(i int) bool { return line[i].State != Running })]
+}
+
+// SuitsSeries reports whether a task is a cell that has a place in all of its namespaces, and asks for no resources.
+func (t *Task) SuitsSeries() bool {
+	used := len(t.Options.Imports())
+	if t.Namespace != "" {
+		used++
+	}
+	return t.IsTransaction() && len(t.Places) == used && t.Kind == Run && t.Options.Work == "" && t.Requirements() == nil
+}
+
+// RunsSeries reports whether a worker understands series. A node supports the level of the farm, and a worker
+// machine states its levels. Handlers read the committed state.
+func (w *Worker) RunsSeries() bool {
+	return !w.ServesHandlers() && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.TransactionSeries)))
+}
+
+// ContinuesSeries reports whether an attempt that was assigned in advance has its turn, and has begun from the
+// current versions of its namespaces.
+func (t *Task) ContinuesSeries(base uint64) bool {
+	sum := uint64(0)
+	for _, n := range t.Places {
+		sum += n.Version
+	}
+	return t.BehindIn() == nil && sum == base
+}

@@ -1,0 +1,187 @@
+package scheduler
+
+import (
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// wakeSteps begins an entry with a portion of the steps whose time has come.
+func (s *State) wakeSteps() {
+	l := &s.steps
+	var bytes uint64
+	for len(l.ByWake) > 0 && l.ByWake[0].Step.Wake <= s.Clock && bytes < s.memory.Portion() {
+		x := l.ByWake[0].Step
+		bytes += x.Counted
+		l.SetWake(x, 0)
+		x.CheckAllGates()
+		l.Changed(x, x.Active)
+	}
+	l.Expire(s.Clock)
+}
+
+// advanceStep does the work that events have made possible for an open step.
+func (s *State) advanceStep(x *loops.Step) {
+	x.Pending = false
+	if s.steps.Open[x.ID] != x {
+		return
+	}
+	defer s.holders.CountSprinters(x)
+	if x.Stretch.Phase == record.Lost {
+		s.revokeStretch(x)
+	}
+	if s.pause.on && !x.Ending {
+		s.putOffStep(x)
+		return
+	}
+	if isDue := x.Wake != 0 && x.Wake <= s.Clock; isDue && s.mayDo(record.Stepping) {
+		x.CheckAllGates() // an event has come before wakeSteps, and takes its place
+	}
+	if x.IsIdle() && x.Active+record.ClientPatience <= s.Clock {
+		x.Seal()
+	}
+	if x.Stretch.Phase == record.Discarding {
+		s.dropStretch(x)
+	}
+	switch {
+	case x.Stretch.Phase == record.Discarding:
+	case x.Ending:
+		s.footholds.ReleaseIfHalted(x, s.moment()) // afterwards a removed loop would look like a running one
+		s.endTasksOf(x)
+	case x.Undone:
+	case x.IsLoop():
+		s.resumeTasks(x)
+		s.advanceLoop(x)
+		if s.cutter.AdvanceCut(x, s.moment()) {
+			s.cancelTasksOf(x)
+		}
+	default:
+		s.resumeTasks(x)
+		s.admitBehindParts(x)
+	}
+	x.Gates, x.Stalled = nil, nil
+	s.gate.Review(x, s.mayDo(record.Stepping), s.moment())
+	s.footholds.ReleaseIfHalted(x, s.moment())
+	switch {
+	case s.steps.Open[x.ID] != x: // it was removed
+	case x.IsOver(s.Clock):
+		s.ledgers.SaveRounds(x)
+		x.ReleaseCode(&s.blobs, s.Clock)
+		s.steps.Close(x, s.Clock)
+	case !s.mayDo(record.Stepping), x.Stretch.Phase == record.Committing:
+		s.steps.SetWake(x, max(s.Clock, 1))
+	default:
+		s.steps.SetWake(x, x.NextTimeout(s.Clock))
+	}
+}
+
+// linkToStep gives a new task its step, if it has one. parent can be nil.
+func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task) {
+	switch {
+	case parent == nil && c.Step != "" && !c.Scheduled:
+		x := s.steps.Find(c.Step)
+		s.steps.Reopen(x, s.Clock)
+		x.Sealed = false
+		s.steps.RecordLoan(x, c, s.Level)
+		t.EnsureOptions().Step = x.NewLink(0, uint64(x.Positions[t.Namespace]), s.Order+1)
+		s.steps.MarkForPart(x, x.Positions[t.Namespace], s.Level)
+	case parent.Link() != nil && t.Origin() != "":
+		x := s.steps.Of(parent)
+		t.Options.Step = x.LinkFrom(parent, s.Order+1)
+		t.RecordSending(parent.Namespace, !x.CanRestore(parent), s.Level)
+		if x.IsLoop() {
+			x.LendOptions(t, s.Level)
+			x.FollowMessage(t, s.Level)
+			s.holders.StoreBeforePausedMessage(x, t, s.Level)
+			x.CountSprintedWaves(t, parent)
+			s.latecomers.KeepOrderOfSending(t, &s.steps)
+		}
+	case parent != nil && parent.Link() == nil && s.Level >= since.RecordedSteps:
+		mayBePart := parent.Parent == "" && parent.Namespace != ""
+		isForOthers := t.Namespace != "" && t.Namespace != parent.Namespace
+		if mayBePart && isForOthers && !t.StartsLate() {
+			parent.EnsureOptions().SentUnordered = true
+		}
+	}
+}
+
+// linkReply makes a waiting reply a message of its request's open step. reply can be nil.
+func (s *State) linkReply(reply, request *record.Task) {
+	x := s.steps.Of(request)
+	if x == nil || reply == nil || reply.Link() != nil {
+		return
+	}
+	s.Order++
+	reply.Options.Step = x.LinkFrom(request, s.Order)
+	reply.RecordSending(request.Namespace, x.SenderStays(request, s.tasks), s.Level) // the asking object wants it
+	s.steps.Count(reply, 1)
+	if x.IsLoop() {
+		s.changeDemand(reply, func() { x.LendOptions(reply, s.Level) })
+	}
+	s.touch(reply)
+}
+
+// changeDemand lets a function change the needs and resources of a task that waits for others.
+func (s *State) changeDemand(t *record.Task, change func()) {
+	s.namespaces.CountAwaiting(t, -1)
+	s.placement.SetAvoided(&t.Placing, nil) // see placement.SetRequirement
+	change()
+	t.UpdateRequirement(s.placement)
+	s.updateBars(t)
+	if s.Level >= since.RevisedShares { // a replica that loads the task derives its share from the new demand
+		s.updateSide(t)
+	}
+	s.namespaces.CountAwaiting(t, 1)
+}
+
+// leaveStep counts a task that has just become final.
+func (s *State) leaveStep(t *record.Task) {
+	x, k := s.steps.Of(t), t.Link()
+	if x == nil {
+		return
+	}
+	s.steps.Count(t, -1)
+	k.Phase = record.Arriving
+	s.steps.StepEvent(t, s.Clock)
+	s.steps.LeaveStretch(x, t, s.moment())
+	if k.InLoop && !t.IsPart() && t.State == record.Succeeded {
+		s.steps.Counts.Messages++
+	}
+	position, inGroup := x.Positions[t.Namespace]
+	switch {
+	case k.Void:
+	case k.Dismissed:
+		t.Options.Step = nil
+	case t.StallsLoop():
+		x.Failed++
+		x.Stalled = append(x.Stalled, t.Namespace)
+	case t.IsSpentMessage():
+		t.Options.Keep = record.MinKeep
+	case x.IsLoop() || !inGroup || t.State != record.Succeeded:
+	case t.IsPart():
+		x.Members[position] |= loops.PartSucceeded
+	default:
+		t.MarkCreatedFiles(s.Level)
+		x.MarkIfOvertaken(position, t, s.tasks)
+	}
+}
+
+// storeFinished keeps a task that has just become final. The messages of a loop would displace all
+// other tasks, so they stay only while another task needs their result.
+func (s *State) storeFinished(t *record.Task) {
+	isSpent := t.IsSpentMessage() && s.dependencies.Count[t.ID] == 0 && t.Options.Tie == nil
+	if t.State == record.Succeeded {
+		record.SequelList{Rec: s.rec}.NoteSuccess(t, s.Level)
+	}
+	if t.IsVoid() || isSpent {
+		s.blobs.Chunks.Unpin(t.LargeResult)
+		s.retention.ReleaseFinished(t, s.moment())
+		return
+	}
+	if t.State != record.Succeeded && s.Level >= since.RecordedSequels {
+		record.SequelList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
+	}
+	rec := s.encoder.record(t)
+	s.rec.Put("t/"+t.ID, rec)
+	s.retention.RetainTask(t, t.RetainedBytes(len(rec)), s.moment())
+}

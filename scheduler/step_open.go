@@ -1,0 +1,533 @@
+package scheduler
+
+import (
+	"bytes"
+	"slices"
+
+	"farm/internal/work/group"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/receipts"
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+func noSteps() record.Result {
+	return record.Refuse(record.Invalid, "the farm records steps only from feature level %d on", since.RecordedSteps)
+}
+
+func (s *State) openStep(c *record.OpenStep) record.Result {
+	if s.Level < since.RecordedSteps {
+		return noSteps()
+	}
+	if r := c.Check(s.Level); r.Code != record.OK {
+		return r
+	}
+	if r := storeEveryAllowed(c, c.Task, s.Level); r.Code != record.OK {
+		return r
+	}
+	replay := s.ledgers.ReplayOf(c)
+	r := replay.Prepare(s.access.Actor, s.moment())
+	switch x := s.steps.Find(c.ID); {
+	case r.Code != record.OK:
+	case x == nil || (!c.Resume && !replay.HasLeftReceipts() && x.HasLeftNothing(s.tasks)):
+		r = s.beginStep(c, x)
+	case x.IsUndoneForGood():
+		r = record.Refuse(record.Conflict, "step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", c.ID)
+	case x.Ending:
+		r = record.Refuse(record.Conflict, "loop %s is being removed: try again", c.ID)
+	case x.IsLoop() && c.Rounds == 0:
+		r = record.Refuse(record.Conflict, "step %s is a loop of %d rounds: add --rounds (Rounds), or use another ID for other work", c.ID, x.Rounds)
+	case x.IsLoop():
+		r = s.repeatLoop(c, x)
+	case c.Rounds > 0:
+		r = record.Refuse(record.Conflict, "step %s exists without rounds: use another ID for the loop", c.ID)
+	default:
+		r = s.repeatStep(c, x)
+	}
+	if r.Code == record.OK || r.Code == record.Duplicate {
+		replay.Follow(s.Token(s.access.Actor), s.moment())
+	}
+	return r
+}
+
+// beginStep creates a step. It replaces old, unless that is nil.
+func (s *State) beginStep(c *record.OpenStep, old *loops.Step) record.Result {
+	x := &loops.Step{ID: c.ID, Group: c.Group, Members: make([]loops.MemberFlags, len(c.Group))}
+	x.By, x.Began, x.Rounds = s.access.Actor, s.Clock, c.Rounds
+	x.Stretch.Cadence.HasDefault = x.IsLoop() && s.Level >= since.DefaultStretches
+	if x.IsLoop() {
+		x.Stretch.SetInterval(c.StoreEvery, c.Task, s.Level)
+	}
+	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.SpaceForStep(x)); r.Code != record.OK {
+		return r
+	}
+	if r := s.stepTaskAllowed(c); r.Code != record.OK {
+		return r
+	}
+	if old != nil {
+		s.steps.Reopen(old, s.Clock)
+		s.steps.Remove(old)
+	}
+	s.Order++
+	x.Serial = s.Order
+	s.steps.Add(x)
+	s.steps.Changed(x, s.Clock)
+	if x.IsLoop() {
+		s.setStepTask(x, c.Task)
+		return record.Result{Code: record.OK}
+	}
+	for i := range x.Group {
+		x.Expect(i, true)
+	}
+	s.steps.Define(x)
+	return record.Result{Code: record.OK}
+}
+
+// claimIDs chooses the IDs of a new step's parts, and checks that they are free.
+//
+// A command for one namespace submits a single task unless it waits for messages. Both forms must
+// find the same task, so the part then has the ID of the step. But "round1-2" can be both a step
+// and a part of the step "round1", and such a part is never adopted.
+func (s *State) claimIDs(c *record.OpenStep, x *loops.Step) record.Result {
+	namesake := s.retention.HolderOf(c.ID, s.Level)
+	mayBeSingle := (c.Watched || c.Resume) && !group.IsGeneratedStep(c.ID)
+	switch {
+	case x.IsLoop() && s.Task(c.ID) != nil: // a loop replaces no record, which would then hide it
+		return record.Refuse(record.Conflict, "there is a task %s: use another ID for the loop", c.ID)
+	case x.IsLoop() && c.Resume:
+		return record.Refuse(record.NotFound, "there is no loop %s to resume: check its ID", c.ID)
+	case x.IsLoop():
+		return record.Result{Code: record.OK}
+	case mayBeSingle && namesake != nil && !namesake.IsOfOtherStep(c.ID) && slices.Contains(c.Group, namesake.Namespace):
+		return record.Result{Code: record.Duplicate}
+	}
+	for i := range x.Group {
+		id := x.PartID(0, i)
+		switch t := s.retention.HolderOf(id, s.Level); {
+		case s.steps.HasOpenLoop(id):
+			return takenByLoop(id)
+		case t.IsOfOtherStep(c.ID):
+			return loops.TakenByStep(t)
+		case t != nil:
+			return record.Result{Code: record.Duplicate}
+		}
+		if group.IsGeneratedStep(c.ID) && !c.Resume { // nobody else has such IDs
+			break
+		}
+	}
+	x.Alone = mayBeSingle && namesake == nil && len(c.Group) == 1
+	return record.Result{Code: record.OK}
+}
+
+func takenByLoop(id string) record.Result {
+	return record.Refuse(record.Conflict, "%s is the ID of a loop: repeat the loop's command with --rounds (Rounds), or use another ID for other work", id)
+}
+
+// repeatLoop continues a stopped loop, resumes a failed one, or adds rounds.
+func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
+	task := c.Task.AsStepTask()
+	isSame := bytes.Equal(x.Task.Body, task.Body) && s.deployments.SameKindAndFiles(task, x.Task.Options)
+	isStill := x.NeedsRepair() || (x.Round == x.Done && !x.IsPausing())
+	switch {
+	case !slices.Equal(c.Group, x.Group):
+		return record.Refuse(record.Conflict, "loop %s exists with other namespaces: name them as the loop did, and use another ID only for new work", x.ID)
+	case !isSame && (!c.Resume || !isStill):
+		return record.Refuse(record.Conflict, "loop %s exists with other code: only --resume (Resume) changes the code, after a failure or a stop", x.ID)
+	case c.Rounds < x.ReachedRound(s.Level):
+		return record.Refuse(record.Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.ID, x.ReachedRound(s.Level), c.Rounds)
+	}
+	hasEnded := x.Agreed || (x.HasSucceeded() && c.Rounds == x.Rounds)
+	if r := s.steps.VariablesAllowRepeat(x, hasEnded, &s.namespaces, s.Level); r.Code != record.OK {
+		return r
+	}
+	switch {
+	case hasEnded, x.NeedsRepair() && !c.Resume:
+		return record.Result{Code: record.Duplicate}
+	case s.Task(x.ID) != nil: // it has come while the loop was closed
+		return record.Refuse(record.Conflict, "a task has taken the ID of loop %s: to continue the loop, remove that task", x.ID)
+	}
+	if r := record.FirstRefusal(s.steps.SpaceForStep(x), s.stepTaskAllowed(c)); r.Code != record.OK {
+		return r
+	}
+	if r := storeEveryAllowed(c, x.Task, s.Level); r.Code != record.OK && !isStill { // the loop keeps its options
+		return r
+	}
+	s.steps.Reopen(x, s.Clock)
+	loops.MarkResets(&s.namespaces, x)
+	recordsLoss := s.Level >= since.LastingArguments && s.Level < since.LentToMessages
+	if losesInterval := x.Stretch.StatedInterval() != 0 && c.StoreEvery == 0; losesInterval && recordsLoss {
+		x.HadInterval = true
+	}
+	x.Rounds, x.Stopping = c.Rounds, false
+	if s.Level >= since.RestartedScripts {
+		s.Order++
+		x.Continued = s.Order
+	}
+	if isStill {
+		x.Refusal, x.Refused = "", false
+		s.setStepTask(x, task)
+		x.BeginResume(s.Order)
+		x.Stretch.ForgetCode()
+	}
+	x.Stretch.SetInterval(c.StoreEvery, x.Task, s.Level)
+	return record.Result{Code: record.OK}
+}
+
+// stepTaskAllowed checks the task of the command as a part of the first namespace.
+func (s *State) stepTaskAllowed(c *record.OpenStep) record.Result {
+	if c.Task == nil {
+		return record.Result{Code: record.OK}
+	}
+	part := c.Task.AsStepTask().In(c.ID, c.Group[0])
+	return record.FirstRefusal(s.deployments.OwnCodeAllowed(part), s.submitAllowed(part, nil, nil))
+}
+
+// setStepTask gives an open step the task and the token of the current command. They always change
+// together, so no token lends its rights to the code of another.
+func (s *State) setStepTask(x *loops.Step, task *record.Submit) {
+	s.blobs.Hold(task.Options.AttachedOrNil())
+	x.ReleaseCode(&s.blobs, s.Clock)
+	x.Shared = x.Shared || x.By != s.access.Actor
+	x.Task, x.Holds, x.By = task.AsStepTask(), true, s.access.Actor
+	s.steps.Define(x)
+}
+
+// coversOpenStep checks the patterns of a token against the command.
+func (s *State) coversOpenStep(t *record.Token, c *record.OpenStep) record.Result {
+	r := record.FirstRefusal(t.CoversGroup(c.Group), s.coversStep(t, c.ID))
+	if c.Task == nil || len(c.Group) == 0 {
+		return r
+	}
+	return record.FirstRefusal(r, t.CoversWork(record.Run, c.Group[0], c.Task.Options))
+}
+
+// coversStep checks that a token with patterns may change a step. Messages can leave the group, so
+// the step must also be its own, have lost its token, or be a plain one that passes coversOpenTasks.
+func (s *State) coversStep(t *record.Token, id string) record.Result {
+	x := s.steps.Find(id)
+	if x == nil {
+		return record.Result{Code: record.OK}
+	}
+	_, owner := s.access.ValidToken(s.access.Tokens.OwnerOf(x.By), s.Clock)
+	isOrphan := x.By != "" && owner.Code != record.OK
+	isOwn := t.SeesJob(x.By) || isOrphan
+	switch {
+	case !loops.SeesStep(t, x):
+	case isOwn, !x.IsLoop() && s.coversOpenTasks(t, x):
+		return record.Result{Code: record.OK}
+	}
+	return t.Outside("step", id)
+}
+
+// coversChangeStep also checks the tasks that an undo or a removal would end. Even a token's own step
+// can have messages beyond its patterns: a colleague's part or a deployed method can send them.
+// The undo of a plain step leaves such a message alone if it has failed, see removeFailed.
+func (s *State) coversChangeStep(t *record.Token, c *record.ChangeStep) record.Result {
+	if c.Change == record.SkipMessage && s.Level >= since.SkippedMessages {
+		return s.coversSkip(t, s.Task(c.ID))
+	}
+	x := s.steps.Find(c.ID)
+	endsTasks := c.Change == record.UndoStep || c.Change == record.RemoveStep || (c.Change == record.CutRound && s.Level >= since.CutRounds)
+	if x == nil || !endsTasks || !loops.SeesStep(t, x) {
+		return s.coversStep(t, c.ID)
+	}
+	switch ownsAllTasks := t.SeesJob(x.By) && !x.Shared; {
+	case ownsAllTasks, !x.IsLoop() && s.coversLiveTasks(t, x):
+		return record.Result{Code: record.OK}
+	case !x.IsLoop():
+		return t.Outside("all unfinished tasks of step", c.ID)
+	case !s.coversOpenTasks(t, x):
+		return t.Outside("all unfinished and failed tasks of step", c.ID)
+	}
+	return s.coversStep(t, c.ID)
+}
+
+// coversSkip checks that a token with patterns applies to a message, which can be nil, and to its loop.
+func (s *State) coversSkip(t *record.Token, message *record.Task) record.Result {
+	if message.Link() == nil {
+		return record.Result{Code: record.OK} // the command finds no message
+	}
+	return record.FirstRefusal(t.CoversTask(message), s.coversStep(t, message.Link().ID))
+}
+
+// maxCheckedFailures limits the records that coversOpenTasks reads.
+const maxCheckedFailures = 1000
+
+// coversOpenTasks reports whether a token applies to all live and failed tasks of a step. It
+// could then cancel or remove each of them. The right to retry one is checked in resumeFailed.
+func (s *State) coversOpenTasks(token *record.Token, x *loops.Step) bool {
+	failed := receipts.FailedInStep(s.tasks, x, 0, maxCheckedFailures+1)
+	return len(failed) <= maxCheckedFailures && token.CoversTasks(failed) && s.coversLiveTasks(token, x)
+}
+
+func (s *State) coversLiveTasks(token *record.Token, x *loops.Step) bool {
+	return x.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x }))
+}
+
+// repeatStep lets a plain step expect its missing parts again. Its group can grow at the end,
+// and a name can change where the step has left nothing, as after a typo.
+func (s *State) repeatStep(c *record.OpenStep, x *loops.Step) record.Result {
+	names, first := c.Group, 0 // the command concerns the positions from first on
+	if x.Alone && len(names) == 1 && names[0] == x.Group[x.AloneAt] {
+		names, first = x.Group[:x.AloneAt+1], int(x.AloneAt)
+	}
+	moved := x.WithMovedPart(names)
+	if r := moved.GroupAllowed(names, s.tasks); r.Code != record.OK {
+		return r
+	}
+	if r := record.FirstRefusal(s.steps.SpaceForStep(x), s.stepTaskAllowed(c)); r.Code != record.OK {
+		return r
+	}
+	s.steps.Reopen(x, s.Clock)
+	loops.MarkResets(&s.namespaces, x)
+	if more := len(names) - len(x.Group); more >= 0 && !slices.Equal(names, x.Group) {
+		x.Group, x.Members = names, append(x.Members, make([]loops.MemberFlags, more)...)
+		x.MovePart(int(moved.AloneAt))
+		s.steps.Define(x)
+	}
+	x.Sealed, x.Undone = false, false
+	for position := first; position < len(names); position++ {
+		s.removeInterruptedPart(x, position)
+		x.ExpectAgain(position, c.Resume, s.tasks)
+	}
+	if x.Parts == 0 && len(names) == len(x.Group) { // otherwise a cancelled part can be left
+		x.Interrupted = false
+	}
+	if c.Task != nil {
+		x.Loan.Follow(c.Task, s.Level)
+		s.setStepTask(x, c.Task)
+		x.BeginResume(s.Order)
+	} else if s.steps.HoldsBackMessages(x) && x.Trace.HasSent && x.ResumeFrom == 0 {
+		x.BeginResume(s.Order)
+		x.Trace.RevivesOnly = true
+	}
+	return record.Result{Code: record.OK}
+}
+
+// removeInterruptedPart frees the ID of a part that the step's own client has cancelled, so that a
+// script gets past its setup after Ctrl-C. A part with a checkpoint waits for a resumption, which keeps it.
+// A part that must not run twice waits too, because only the user can find out its effects.
+func (s *State) removeInterruptedPart(x *loops.Step, position int) {
+	if !x.Interrupted {
+		return
+	}
+	t := s.Task(x.PartID(0, position))
+	if t == nil || t.State != record.Cancelled || s.HasCheckpoint(t.ID) {
+		return
+	}
+	if s.Level >= since.UnrepeatedParts && t.MustNotRepeat() {
+		return
+	}
+	if removal := (&record.RemoveTask{ID: t.ID}); s.permitsWork(s.access.Actor, removal).Code == record.OK {
+		s.discard(removal)
+	}
+}
+
+// A message has the program of its sender, and its own options. A plain retry would therefore fail
+// for ever if the receiver has a bug, or needs more memory. So a resumption gives the failed
+// messages the program and the options of its command. It tries each task once. A task that cannot
+// run again stays failed, and the client reports it.
+
+// failuresPerScan is the number of failed tasks that a step reads at once.
+const failuresPerScan = 16
+
+// resumeTasks lets a portion of the failed tasks run again.
+func (s *State) resumeTasks(x *loops.Step) {
+	actor := s.access.Actor
+	s.access.Actor = x.By // any command can continue the resumption
+	defer func() { s.access.Actor = actor }()
+	for x.ResumeFrom != 0 && s.mayDo(record.Stepping) {
+		list := receipts.FailedInStep(s.tasks, x, x.ResumeFrom, failuresPerScan)
+		x.ResumeFrom = 0
+		for _, t := range list {
+			if t.Link().Sent > x.Resumed || !s.mayDo(record.Stepping) {
+				break
+			}
+			x.ResumeFrom = t.Link().Sent + 1
+			s.entry.Spend(record.Stepping, t)
+			s.resumeFailed(x, t)
+		}
+	}
+}
+
+func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
+	switch {
+	case t.IsPart() && !x.IsLoop(): // the client replaces it
+	case x.Trace.RevivesOnly:
+		if t.HasMissedPart() && s.permitsWork(x.By, &record.Retry{ID: t.ID}).Code == record.OK && s.retryAllowed(t).Code == record.OK {
+			s.retention.RemoveRetained(t)
+			s.revive(t, "")
+		}
+	case s.steps.IsSpoilt(t):
+		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
+	case t.IsPart() && !x.ContinuesCheckpoint(t, &s.checkpoints, s.Level):
+		part, r := s.partOf(x, int(t.Link().Sender))
+		if r.Code != record.OK {
+			x.Refusal, x.Refused = r.Detail, true
+			return
+		}
+		s.retention.ForgetFinished(t, s.moment())
+		x.Failed--
+		part.Attempts = t.Attempt // a repeated report of the failure must not pass for a new one
+		s.createPart(x, part)
+	case s.retention.IsReplyToRemoved(t) && s.permitsWork(x.By, &record.RemoveTask{ID: t.ID}).Code == record.OK:
+		s.discard(&record.RemoveTask{ID: t.ID})
+	case s.permitsWork(x.By, &record.Retry{ID: t.ID}).Code == record.OK && s.retryAllowed(t).Code == record.OK:
+		s.retention.RemoveRetained(t)
+		s.reviseMessage(x, t)
+		s.revive(t, "")
+	}
+}
+
+// skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be nil.
+func (s *State) skipMessage(t *record.Task) record.Result {
+	switch {
+	case t != nil && s.steps.StandsForMessage(t):
+		s.steps.Of(t).Stretch.CatchUp.IsSkipped = true
+		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
+		return record.Result{Code: record.OK}
+	case t == nil || !t.StallsLoop() || t.IsPart():
+		return record.Refuse(record.NotFound, "no loop waits for such a message")
+	case s.steps.IsSpoilt(t): // the repeated rounds would send it again
+		return s.steps.NeededByLoop(t, s.Level)
+	case s.retention.KeptForReply(t):
+		return neededByReply(t)
+	}
+	return s.discardFailed(t)
+}
+
+// reviseMessage gives a task the program of its step, and those options that the step states.
+func (s *State) reviseMessage(x *loops.Step, t *record.Task) {
+	from, o := x.Task, t.Options
+	if t.Namespace != "" {
+		t.Timeout = max(from.Timeout, t.Timeout)
+		x.LendRetries(t, s.Level)
+		t.BorrowRetries(from.Retries, s.Level)
+		o.Requires = t.ResumedRequirements(from.Options.Requires, s.Level)
+	}
+	hasCodeOfStep := o.HasProgram() && (o.SentFrom == "" || s.DeploymentOf(o.SentFrom) == nil)
+	if !hasCodeOfStep || !from.Options.HasProgram() {
+		return
+	}
+	attached := *from.Options.Attached
+	attached.Input, attached.PlainInput = o.Attached.Input, o.Attached.PlainInput
+	s.blobs.Hold(&attached)
+	s.blobs.Release(o.Attached, s.Clock)
+	o.Attached = &attached
+
+	o.Needs = slices.DeleteFunc(slices.Clone(o.Needs), record.BelongsToCode)
+	for _, need := range s.withProgram(from, nil).Options.Needs {
+		if record.BelongsToCode(need) {
+			o.Needs = append(o.Needs, need)
+		}
+	}
+	slices.Sort(o.Needs)
+	if t.By != x.By { // the code must not get the rights of another token, which has chosen the arguments
+		t.By = x.By
+		o.Outsiders |= record.OutsiderChose
+	}
+}
+
+// RetryOfLoop returns the command that continues a stopped or failed loop with its own code and
+// options. by is the token of the client. That command gives the loop its token, so only the loop's
+// owner may use it: the code of a user must not get the rights of an administrator who retries it.
+func (s *State) RetryOfLoop(id, by string) (*record.OpenStep, record.Result) {
+	x := s.steps.Find(id)
+	if x == nil || !x.IsLoop() || !loops.SeesStep(s.Token(by), x) {
+		return nil, record.Refuse(record.NotFound, "there is no loop %.200s", id)
+	}
+	isOwner := x.By == "" || s.access.Tokens.OwnerOf(x.By) == by
+	switch {
+	case x.IsUndoneForGood():
+		return nil, record.Refuse(record.Conflict, "loop %s was undone, so it cannot continue", id)
+	case x.HasSucceeded():
+		return nil, record.Refuse(record.Conflict, "loop %s has succeeded: only failed and stopped loops can be retried", id)
+	case !isOwner:
+		return nil, record.Refuse(record.Denied, "loop %s belongs to another token: use that token, or repeat the loop's command with --id %[1]s", id)
+	case !x.Holds && x.Task.Options.AttachedOrNil() != nil:
+		return nil, record.Refuse(record.Conflict, "loop %s has been stopped for so long that farm has released its program and files: "+
+			"repeat its command with --id %[1]s", id)
+	}
+	c := &record.OpenStep{ID: id, Group: x.Group, Resume: true, Rounds: x.Rounds, Task: x.Task.AsStepTask(), StoreEvery: x.Stretch.StatedInterval()}
+	return c, record.Result{Code: record.OK}
+}
+
+// This file has the rows of the commands about steps and loops. rules.go explains the columns.
+
+var openStepRules = rules[*record.OpenStep]{
+	right:     mayRun[*record.OpenStep],
+	covers:    (*State).coversOpenStep,
+	starts:    (*State).workOfOpenStep,
+	lends:     no, // the task and the token of a step change together
+	adds:      (*State).isNewStep,
+	backlog:   (*State).openStepWaits,
+	holds:     admitsItsValues[*record.OpenStep],
+	audit:     nothing[*record.OpenStep],
+	review:    nothing[*record.OpenStep],
+	continues: (*State).stepStillResumes,
+	paused:    pauseRefuses[*record.OpenStep],
+}
+
+// workOfOpenStep exempts a task without a program, because each part is checked too.
+func (*State) workOfOpenStep(c *record.OpenStep) startedWork {
+	if c.Task == nil {
+		return startedWork{}
+	}
+	return startedWork{options: c.Task.Options, exempt: !c.Task.Options.HasProgram()}
+}
+
+func (s *State) isNewStep(c *record.OpenStep) bool { return s.steps.Find(c.ID) == nil }
+
+func (s *State) openStepWaits(c *record.OpenStep) bool {
+	return s.isNewStep(c) && s.exceedsShare(s.steps.Memory)
+}
+
+func (s *State) stepStillResumes(c *record.OpenStep) bool {
+	x := s.steps.Open[c.ID]
+	return x != nil && x.ResumeFrom != 0
+}
+
+var changeStepRules = rules[*record.ChangeStep]{
+	right:     mayRun[*record.ChangeStep],
+	covers:    (*State).coversChangeStep,
+	starts:    startsNothing[*record.ChangeStep],
+	lends:     no,
+	adds:      never[*record.ChangeStep],
+	backlog:   never[*record.ChangeStep],
+	holds:     holdsNothing[*record.ChangeStep],
+	audit:     nothing[*record.ChangeStep],
+	review:    nothing[*record.ChangeStep],
+	continues: (*State).stepStillEnds,
+	paused:    (*State).changeStepInPause,
+}
+
+func (*State) changeStepInPause(c *record.ChangeStep) pauseRule {
+	if c.Change == record.UndoStep { // its client could not restore the namespaces
+		return refusedInPause
+	}
+	if c.Change == record.RemoveStep || c.Change == record.SkipMessage {
+		return removesInPause
+	}
+	return acceptedInPause
+}
+
+func (s *State) stepStillEnds(c *record.ChangeStep) bool {
+	x := s.steps.Open[c.ID]
+	return x != nil && x.Ending
+}
+
+// A token that could not remove a loop must not expose its files to FreeFiles either.
+var receiveFilesRules = rules[*record.ReceiveFiles]{
+	right:     mayRun[*record.ReceiveFiles],
+	covers:    func(s *State, t *record.Token, c *record.ReceiveFiles) record.Result { return s.coversStep(t, c.Loop) },
+	starts:    startsNothing[*record.ReceiveFiles],
+	lends:     no,
+	adds:      never[*record.ReceiveFiles],
+	backlog:   never[*record.ReceiveFiles],
+	holds:     holdsNothing[*record.ReceiveFiles],
+	audit:     nothing[*record.ReceiveFiles],
+	review:    nothing[*record.ReceiveFiles],
+	continues: never[*record.ReceiveFiles],
+	paused:    pauseAccepts[*record.ReceiveFiles],
+}

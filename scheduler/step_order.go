@@ -1,0 +1,283 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"farm/internal/work/source"
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/heap"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+// A part must not see the messages of its own step. In a stencil, c0 computes and sends its new
+// value to c1. If that arrived first, c1 would mix the values of two iterations. So a step withholds
+// messages, which then wait outside all lines, like tasks with an open dependency.
+//
+// A plain step withholds a message until the receiver's part is ahead of it in the line, or has
+// ended. A part that is blocked admits messages too, because it may be waiting for them.
+//
+// A loop must give the same result however it is interrupted, and a sum of floats depends on its
+// order. So a round runs in waves: first all parts, then their messages, then the messages of those.
+// A wave enters the lines by the position of the senders, and then in the order of sending. After a
+// failure, the loop admits nothing, and withholds the later messages of that receiver again.
+//
+// A task outside the group sends with the position of the group's last namespace on its way. If c0 asks two
+// such tasks, either can answer first. So their answers get the order of the questions.
+//
+// loops/step_order.go keeps later tasks behind the withheld messages.
+
+// maxAdmitted is the number of a loop's messages that are in lines. It limits the work after a failure.
+const maxAdmitted = 4096
+
+// withholds decides about a task that could enter its lines, and reports whether it must wait.
+func (s *State) withholds(t *record.Task) bool {
+	x := s.steps.Of(t)
+	if x == nil {
+		return false
+	}
+	mustWait := !t.IsPart()
+	if mustWait && !x.IsLoop() {
+		position, inGroup := x.Positions[t.Namespace]
+		mustWait = inGroup && (x.Held[position] != nil || !s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level))
+		if inGroup && !mustWait && s.steps.MissesPart(x, t, s.tasks) {
+			mustWait, x.Gates = true, append(x.Gates, position)
+		}
+	}
+	if mustWait {
+		s.withhold(x, t)
+		s.steps.Changed(x, s.Clock)
+		return true
+	}
+	t.Link().Phase = record.Admitted
+	x.Admitted++
+	return false
+}
+
+// withhold puts a queued message that waits nowhere else at its gate.
+func (s *State) withhold(x *loops.Step, t *record.Task) {
+	t.Link().Phase, t.Awaiting = record.Withheld, true
+	s.namespaces.CountAwaiting(t, 1)
+	gate := x.GateOf(t)
+	f := &s.latecomers
+	if x.Held[gate] == nil {
+		x.Held[gate] = &heap.Heap[loops.HeldMessage]{}
+		if !x.IsLoop() {
+			f.Gates[t.Namespace] = append(f.Gates[t.Namespace], x)
+		}
+	}
+	heap.Push(x.Held[gate], loops.HeldMessage{Task: t})
+	s.steps.CountWithheld(t, 1)
+	switch {
+	case !x.IsLoop():
+		f.OfSteps.Add(t)
+	case t.Sending().InWave:
+		f.OfLoops.Add(t)
+	}
+}
+
+// roomInWave checks that the receiver of a message has room for it, if the sender belongs to a loop. b has the
+// earlier submissions of the report.
+//
+// Messages that multiply in each wave would otherwise fill the queue of all users. Other senders count only the
+// line. So the withheld messages of a failed loop refuse neither a repair nor the work of others.
+func roomInWave(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
+	isInLoop := sender.Link() != nil && sender.Link().InLoop
+	waiting := len(line) + l.WithheldFor[c.Namespace] + b.queued[c.Namespace]
+	if level < since.CountedWaves || !isInLoop || waiting < record.MaxNamespaceQueue {
+		return record.Result{Code: record.OK}
+	}
+	return record.Refuse(record.Limit, "%d messages wait for namespace %s, which is the limit: unless they multiply by mistake, "+
+		"spread them over more receivers or rounds, or join them", record.MaxNamespaceQueue, c.Namespace)
+}
+
+// admit queues a withheld message behind all other tasks, or makes it a latecomer. In a plain step,
+// its place is then its Order. That differs from StepLink.Sent after a retry or a dependency, and
+// only the Order puts it behind the parts of all messages that it must follow. A loop admits its
+// messages in their order, so each gets the last place.
+func (s *State) admit(t *record.Task) {
+	s.entry.Spend(record.Stepping, t)
+	place := t.Order
+	if t.Link().InLoop {
+		place = s.Order + 1
+	}
+	if !s.mustFollow(t, place) {
+		s.endWithholding(t)
+		return
+	}
+	s.Order = max(s.Order, place)
+	s.latecomers.LeaveGate(t, &s.steps)
+	s.follow(t, place)
+	s.latecomers.MarkChanged(t.Namespace) // the due message ahead of its place may have been itself
+}
+
+// endWithholding queues a withheld message or a latecomer behind all other tasks.
+func (s *State) endWithholding(t *record.Task) {
+	s.stopWaiting(t)
+	s.renew(t)
+	if k := t.Link(); k != nil && !t.IsPart() {
+		k.Rank = cmp.Or(k.Rank, t.Order)
+	}
+	if x := t.Options.Sending; x != nil {
+		x.InWave = false
+	}
+	s.touch(t)
+	s.enqueue(t)
+}
+
+// admitBehindParts admits a portion of the messages of a plain step.
+func (s *State) admitBehindParts(x *loops.Step) {
+	for _, position := range x.Gates {
+		for x.Held[position] != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
+			t := x.FirstHeld(position)
+			if !s.steps.MissesPart(x, t, s.tasks) {
+				s.admit(t)
+				continue
+			}
+			s.entry.Spend(record.Stepping, t)
+			s.fail(t, source.Dependency, fmt.Sprintf("step %s has not succeeded in %s, so its messages wait for the command that completes it", x.ID, t.Namespace))
+		}
+	}
+}
+
+// admitWave admits a portion of the messages in the current wave of a loop.
+func (s *State) admitWave(x *loops.Step) {
+	for x.Admitted < maxAdmitted && s.mayDo(record.Stepping) {
+		t := x.FirstHeld(loops.LoopGate)
+		if t == nil || t.Link().Wave > x.Wave {
+			return
+		}
+		if x.Resumed != 0 { // the message or its sender can be older than the resumption
+			s.changeDemand(t, func() { s.reviseMessage(x, t) })
+		}
+		s.admit(t)
+	}
+}
+
+// withholdAgain takes the messages of a loop out of the line of a namespace, because an earlier one has failed.
+func (s *State) withholdAgain(x *loops.Step, name string) {
+	isOther := func(t *record.Task) bool { return s.steps.Of(t) != x || t.IsPart() || t.Namespace != name }
+	for _, t := range slices.DeleteFunc(slices.Clone(s.latecomers.ByLine[name]), isOther) {
+		s.entry.Spend(record.Stepping, t)
+		s.latecomers.Remove(t)
+		s.namespaces.CountAwaiting(t, -1)
+		x.Admitted--
+		s.withhold(x, t)
+		s.touch(t)
+	}
+	n := s.namespaces.Get(name)
+	if n == nil {
+		return
+	}
+	later := slices.DeleteFunc(slices.Clone(n.Tasks), isOther)
+	if len(later) > 0 && n.Running > 0 {
+		s.revokeNamespace(n)
+	}
+	n.Delayed++ // keeps the record while its line is empty
+	for _, t := range slices.Backward(later) {
+		if t.State == record.Running {
+			s.revokeTransaction(t)
+		}
+		if t.State.Final() {
+			continue
+		}
+		s.entry.Spend(record.Stepping, t)
+		s.dequeue(t)
+		t.DropResumable()
+		s.memory.Waits.Remove(t)
+		t.NotBefore = 0
+		x.Admitted--
+		s.withhold(x, t)
+		s.touch(t)
+	}
+	n.Delayed--
+	s.removeIfUnused(n)
+}
+
+// mustFollow reports whether a task with the given place would pass a message, a latecomer, a round or a store.
+func (s *State) mustFollow(t *record.Task, place uint64) bool {
+	f := &s.latecomers
+	switch {
+	case s.steps.StretchBefore(t) != nil, s.steps.RoundBefore(t) != nil:
+		return true
+	case s.Level < since.OrderedMessages, f.IsIdle(), s.steps.StretchOf(t) != nil:
+		return false
+	}
+	if f.WaitsAside(t) || f.OfSteps.HasEarlier(t) {
+		return true
+	}
+	return slices.ContainsFunc(t.OrderedLines(), func(name string) bool {
+		return f.HasEarlierIn(name, t, place, &s.steps) || s.hasDueMessage(name, place)
+	})
+}
+
+// hasDueMessage reports whether a plain step withholds a due message to a namespace before a place.
+func (s *State) hasDueMessage(name string, place uint64) bool {
+	return slices.ContainsFunc(s.latecomers.Gates[name], func(x *loops.Step) bool {
+		position := x.Positions[name]
+		if x.FirstHeld(position).Link().Sent >= place {
+			return false
+		}
+		part := x.LivePart(position, s.tasks, s.Level)
+		isTransactionInLines := s.steps.Of(part) == x && len(part.Places) > 0
+		return isTransactionInLines || x.PartAdmits(position, s.tasks, &s.namespaces, s.Level)
+	})
+}
+
+// arrive queues a task that enters its lines for the first time, or makes it a latecomer. A fold task
+// follows only a store and other fold tasks, because divideFold puts them into their order.
+func (s *State) arrive(t *record.Task) {
+	place := s.steps.PlaceOf(t)
+	follows := s.latecomers.HasFoldFor(t)
+	if t.FoldOf == "" {
+		follows = s.mustFollow(t, place)
+	}
+	if !follows {
+		s.enqueue(t)
+		return
+	}
+	s.waitAsLatecomer(t, place)
+}
+
+// waitAsLatecomer makes a latecomer of a queued task that waits nowhere else.
+func (s *State) waitAsLatecomer(t *record.Task, place uint64) {
+	t.Awaiting = true
+	s.namespaces.CountAwaiting(t, 1)
+	s.follow(t, place)
+}
+
+// follow makes a latecomer of a task that is counted as awaiting.
+func (s *State) follow(t *record.Task, place uint64) {
+	if t.EnsureOptions().Sending == nil {
+		t.Options.Sending = &record.Sending{}
+	}
+	t.Options.Sending.Place = place
+	s.latecomers.Add(t)
+	s.steps.CountLatePart(t, 1)
+	s.steps.StepEvent(t, s.Clock)
+	s.touch(t)
+}
+
+// releaseLatecomer lets the first latecomer for a line enter its lines, if it has its turn. Beyond the
+// portion, it leaves that to a later entry.
+func (s *State) releaseLatecomer(name string) {
+	list := s.latecomers.ByLine[name]
+	if len(list) == 0 || s.mustFollow(list[0], list[0].Sending().Place) {
+		return
+	}
+	if !s.mayReleaseLatecomer() {
+		if !s.pending.Followed.Has(name) {
+			s.pending.Followed.Push(active.PendingEvent{Name: name})
+		}
+		return
+	}
+	t := list[0]
+	s.entry.Spend(record.Stepping, t)
+	s.endWithholding(t)
+	s.steps.StepEvent(t, s.Clock)
+}
+
+func (s *State) mayReleaseLatecomer() bool { return s.mayDo(record.Stepping) && !s.pause.on }

@@ -1,0 +1,293 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/receipts"
+	"farm/scheduler/record"
+)
+
+// maxListedFailures is the greatest length of StepDetails.Failed.
+const maxListedFailures = 100
+
+// StepInfo returns a step, or nil if there is none that the token sees. A nil token sees all.
+func (s *State) StepInfo(id string, token *record.Token) *record.StepInfo {
+	x := s.steps.Find(id)
+	if x == nil || !loops.SeesStep(token, x) {
+		return nil
+	}
+	return s.describeStep(x)
+}
+
+func (s *State) describeStep(x *loops.Step) *record.StepInfo {
+	return &record.StepInfo{ID: x.ID, Group: x.Group, Task: x.Task, Began: x.Began, Active: x.Active,
+		Cells: x.Parts, Messages: x.Live - x.Parts, Undone: x.IsUndoneForGood(), Removed: x.Removed, Kept: x.Kept,
+		State: s.loopState(x), Rounds: x.Rounds, Done: x.Done, Stopping: x.Stopping, Agreed: x.Agreed,
+		Failures: x.Failed, Refusal: x.Refusal, Blocked: cmp.Or(s.steps.DescribeWaveBlock(x, s.blocked.ByNamespace), s.describeStandstill(x)),
+		Steerable: x.IsSteerable(), Cutting: x.Cut.IsOrdered(), RoundTime: x.Stretch.Pace.Round, StretchInfo: x.DescribeStretches()}
+}
+
+// loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so
+// that one resumption finds all failures.
+func (s *State) loopState(x *loops.Step) record.TaskState {
+	switch {
+	case !x.IsLoop():
+		return 0
+	case x.Undone || x.Ending:
+		return record.Cancelled
+	case x.HasSucceeded():
+		return record.Succeeded
+	case x.IsStopped():
+		return record.Cancelled
+	case x.Stretch.Phase != record.Closed:
+		return record.Running
+	case !x.NeedsRepair() || x.ResumeFrom != 0, x.LacksParts() && x.Refusal == "":
+		return record.Running
+	}
+	canRun := func(e active.LiveEntry) bool {
+		t := e.Task
+		return s.steps.Of(t) == x && (!t.Awaiting || t.IsLatecomer()) && !t.Blocked()
+	}
+	if x.Admitted > 0 && slices.ContainsFunc(s.live.Entries, canRun) {
+		return record.Running
+	}
+	return record.Failed
+}
+
+// StepDetails is like StepInfo, but reads records for each namespace.
+func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails {
+	x := s.steps.Find(id)
+	if x == nil || !loops.SeesStep(token, x) {
+		return nil
+	}
+	v := &record.StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.PositionsWith(loops.PartSucceeded), Overtaken: x.PositionsWith(loops.PartOvertaken)}
+	v.Changed = loops.MembersToRestore(&s.namespaces, x)
+	aside := s.latecomers.ReceiversAside()
+	for i, name := range x.Group {
+		v.CellIDs = append(v.CellIDs, x.PartID(x.Round, i))
+		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
+	}
+	v.Repaired, v.RanAt = x.Repaired, s.Ledgers().RanAt(x.Group[0], x.ID)
+	if x.Failed > 0 {
+		v.Failed = receipts.FailedInStep(s.tasks, x, 0, maxListedFailures)
+	} else if !x.IsLoop() {
+		v.Failed = receipts.FailedInStep(s.tasks, x, 0, 1)
+	}
+	for _, t := range v.Failed {
+		if t.IsPart() && s.steps.IsSpoilt(t) { // its round was dropped, but clients must know it as a part
+			v.CellIDs[x.Positions[t.Namespace]] = t.ID
+		}
+	}
+	return v
+}
+
+// Loops returns the running, failed and recently stopped loops that a token sees, the oldest first.
+func (s *State) Loops(token *record.Token) (list []*record.StepInfo) {
+	for _, x := range s.steps.Loops {
+		if !x.Undone && loops.SeesStep(token, x) {
+			list = append(list, s.describeStep(x))
+		}
+	}
+	return list
+}
+
+// StepsIn reports whether a namespace has a live part of a plain step, and returns the loops
+// with this namespace that are in the middle of a round.
+func (s *State) StepsIn(namespace string) (hasPart bool, loops []string) {
+	for _, x := range s.steps.Loops {
+		isUnfinished := x.Round > x.Done || x.IsPausing() || x.Failed > 0 // a failure in a stretch has dropped its round
+		if _, inGroup := x.Positions[namespace]; inGroup && isUnfinished && !x.Undone {
+			loops = append(loops, x.ID)
+		}
+	}
+	return s.steps.PartsIn[namespace] > 0, loops
+}
+
+// RoundOf returns the round of a live task from 1, the group of its step, and the position of its
+// namespace there or -1. The round is 0 if the task has no step.
+func (s *State) RoundOf(t *record.Task) (round uint64, position int, group []string) {
+	x := s.steps.Of(t)
+	if x == nil {
+		return 0, -1, nil
+	}
+	position, inGroup := x.Positions[t.Namespace]
+	if !inGroup {
+		position = -1
+	}
+	return max(x.Round, 1), position, x.Group
+}
+
+// TakeLoopCounts returns the counts since its last call, or since Load. They are not part of the replicated state.
+func (s *State) TakeLoopCounts() (counts record.LoopCounts) {
+	counts, s.steps.Counts = s.steps.Counts, record.LoopCounts{}
+	return counts
+}
+
+// MessageQueries answers the questions of a step's client about its messages. It reads the state, and
+// needs the same lock.
+type MessageQueries struct {
+	tasks   active.TaskTable
+	steps   *loops.Store
+	blocked *active.BlockedTasks
+}
+
+// MessageQueries returns the queries about messages.
+func (s *State) MessageQueries() MessageQueries {
+	return MessageQueries{tasks: s.tasks, steps: &s.steps, blocked: &s.blocked}
+}
+
+// Blocked returns the number of messages with one of the origins that wait in farm.Wait without a time limit.
+func (q MessageQueries) Blocked(origins []string) (count int) {
+	if len(q.blocked.ByNamespace) == 0 {
+		return 0
+	}
+	isAsked := make(map[string]bool, len(origins))
+	for _, id := range origins {
+		isAsked[id] = id != ""
+	}
+	var names []string
+	for name := range q.blocked.ByNamespace { // sorted below
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		for _, t := range q.blocked.ByNamespace[name] {
+			if isAsked[t.Origin()] && !t.IsDelayed() && t.Namespaces()[0] == name { // a transaction is in several lists
+				count++
+			}
+		}
+	}
+	return count
+}
+
+// FilesOfStep returns at most limit messages of a plain step that have created files within its group, and
+// the cursor of the following ones or "". The first call has an empty cursor.
+func (q MessageQueries) FilesOfStep(id, cursor string, limit int) (list []*record.Task, next string) {
+	x := q.steps.Find(id)
+	if x == nil {
+		return nil, ""
+	}
+	return q.withFiles(record.FilesOfStep(x.Serial), cursor, limit)
+}
+
+// FilesOfPart is like FilesOfStep for the messages to the namespace of a part.
+func (q MessageQueries) FilesOfPart(id, cursor string, limit int) (list []*record.Task, next string) {
+	t := q.tasks.Find(id)
+	if !t.IsPart() {
+		return nil, ""
+	}
+	return q.withFiles(record.FilesOfReceiver(t.Link().Serial, t.Namespace), cursor, limit)
+}
+
+func (q MessageQueries) withFiles(prefix, cursor string, limit int) (list []*record.Task, next string) {
+	var ids []string
+	q.tasks.Rec.Scan(prefix, prefix+cursor, func(key string, b []byte) bool {
+		if len(ids) == limit {
+			next = key[len(prefix):]
+			return false
+		}
+		ids = append(ids, string(b[1:]))
+		return true
+	})
+	for _, id := range ids {
+		list = append(list, q.tasks.Find(id))
+	}
+	return list, next
+}
+
+// A loop can stand still without a failure, and its user would see only a round that never ends.
+// Clients ask several times a second, so these queries look at the group and not at all live tasks.
+
+// describeStandstill describes a round that can never go on, or returns "". Such a round has no task
+// in a line, and no event or timeout will give it one. The check looks only at that symptom, so it
+// also notices a fault in the rules of loops.
+func (s *State) describeStandstill(x *loops.Step) string {
+	isGivenUp := x.Ending || x.Undone
+	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp
+	hasOtherReason := x.NeedsRepair() || x.Refusal != "" || s.pause.on
+	willAdvance := x.Admitted > 0 || x.Wake != 0 || x.Pending || x.Stretch.IsIn(record.Sprinting)
+	if !isInRound || hasOtherReason || willAdvance {
+		return ""
+	}
+	waiting := s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x })
+	if len(waiting) == 0 {
+		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, x.Round, x.ID)
+	}
+	if slices.ContainsFunc(waiting, func(t *record.Task) bool { return s.steps.AwaitsWorkOutside(t, s.tasks) }) {
+		return ""
+	}
+	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
+		x.Round, waiting[0].ID)
+}
+
+// LoopWaitsFor describes a task of a loop that does not start until somebody acts, or returns "".
+// The token can be nil.
+func (s *State) LoopWaitsFor(id string, token *record.Token) string {
+	x := s.steps.Open[id]
+	if x == nil || !x.IsLoop() {
+		return ""
+	}
+	reasons := s.WaitReasons()
+	for _, t := range s.nextTasksOf(x) {
+		switch reason := reasons.Of(t); {
+		case !reason.Stuck:
+		case token.Hides(t):
+			return "a task to which the token does not apply cannot start; ask an administrator"
+		default:
+			return fmt.Sprintf("task %s waits for %s; %s", t.ID, reason.Text, reason.Remedy)
+		}
+	}
+	return ""
+}
+
+// examinedOfRound is the number of live tasks behind a round's first part that nextTasksOf examines.
+const examinedOfRound = 1000
+
+// nextTasksOf returns tasks for which a loop waits now: the heads of its group, and some tasks
+// elsewhere, such as the subtask for a handler that no worker has.
+func (s *State) nextTasksOf(x *loops.Step) (list []*record.Task) {
+	for _, name := range x.Group {
+		if t := s.Head(name); s.steps.Of(t) == x || (t != nil && x.IsPausing()) {
+			list = append(list, t)
+		}
+	}
+	first := s.Task(x.PartID(x.Round, 0))
+	if first == nil {
+		return list
+	}
+	s.LiveFrom(first.Order, examinedOfRound, func(t *record.Task) bool {
+		_, inGroup := x.Positions[t.Namespace]
+		if !inGroup && s.steps.Of(t) == x && !t.IsWithheld() {
+			list = append(list, t)
+		}
+		return true
+	})
+	return list
+}
+
+// Sprints returns the sprints that the leader runs or has ended. A sprint writes few entries, so the clock of
+// the state is behind. The caller therefore passes the present log time.
+func (s *State) Sprints(now int64) (list []record.SprintInfo) {
+	at := s.moment()
+	at.Now = max(at.Now, now)
+	for _, x := range s.steps.Loops {
+		h := &x.Stretch
+		if !h.IsIn(record.Sprinting) && !h.IsIn(record.ReportingSprint) {
+			continue
+		}
+		v := record.SprintInfo{Loop: x.ID, Number: h.Sprint.Number, Group: x.Group, Round: x.Round, Told: h.Sprint.Told, Ended: h.IsIn(record.ReportingSprint)}
+		v.Attached = x.Task.Options.Attached
+		if !v.Ended {
+			v.Last, v.Until, v.Stops = x.LastOfStretch(), h.DueAt(), x.StopsAfterRound() || x.Cut.IsOrdered()
+			v.EndsWithRound = v.Stops || s.obstacleToStretch(x) != record.NoCause
+			v.EndsWithWave = !s.callsPassFreely(x)
+			s.holders.JudgeSprint(x, &v, at)
+		}
+		list = append(list, v)
+	}
+	return list
+}

@@ -1,0 +1,354 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/work/source"
+	"farm/scheduler/internal/loops"
+	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/record"
+	"farm/scheduler/since"
+)
+
+func (s *State) changeStep(c *record.ChangeStep) record.Result {
+	if s.Level < since.RecordedSteps {
+		return noSteps()
+	}
+	if c.Change == record.SkipMessage && s.Level >= since.SkippedMessages {
+		return s.skipMessage(s.Task(c.ID))
+	}
+	x := s.steps.Find(c.ID)
+	if r := s.stepChangeAllowed(c, x); r.Code != record.OK {
+		return r
+	}
+	s.steps.Reopen(x, s.Clock)
+	switch c.Change {
+	case record.SealStep:
+		x.Seal()
+	case record.InterruptStep:
+		x.Interrupted = !x.IsLoop()
+	case record.StopStep:
+		x.Stop()
+		s.cutter.FollowStop(x, s.moment())
+	case record.CutRound:
+		x.Stop()
+		x.OrderCut(s.Clock + cutGrace)
+	default:
+		x.Ending, x.Undone = true, c.Change == record.UndoStep
+		x.Sealed, x.ResumeFrom = false, 0
+		s.steps.AbandonStretch(x, s.Clock)
+		x.TookBack = x.TookBack || x.IsLoop() || x.Live > 0 || len(loops.MembersToRestore(&s.namespaces, x)) > 0
+		if !x.IsLoop() {
+			x.UndoneBy = s.access.Actor
+		}
+		if x.Undone {
+			s.ledgers.BeginUndo(x)
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+// stepChangeAllowed checks a command against its step, which can be nil.
+func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Result {
+	isCut := c.Change == record.CutRound && s.Level >= since.CutRounds
+	needsLoop := c.Change == record.StopStep || c.Change == record.RemoveStep || isCut
+	isInterruption := c.Change == record.InterruptStep && s.Level >= since.RestartedScripts
+	switch {
+	case c.Change < record.SealStep, c.Change > record.RemoveStep && !isInterruption && !isCut:
+		return record.Refuse(record.Invalid, "unknown change of a step")
+	case needsLoop && (x == nil || !x.IsLoop()):
+		return record.Refuse(record.NotFound, "there is no loop %.200s", c.ID)
+	case x == nil:
+		return record.Refuse(record.NotFound, "there is no step %.200s", c.ID)
+	case c.Change == record.SealStep || c.Change == record.StopStep || isInterruption:
+		return record.Result{Code: record.OK}
+	case isCut:
+		return s.holders.CutAllowed(x)
+	}
+	if r := x.OtherEndAllowed(c, s.Level); r.Code != record.OK {
+		return r
+	}
+	running := s.runningWhere(func(t *record.Task) bool { return s.steps.Of(t) == x })
+	if len(running) > 0 || x.Stretch.Phase == record.Committing || x.Stretch.IsIn(record.Sprinting) {
+		if x.IsLoop() {
+			return record.Refuse(record.Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.ID)
+		}
+		return record.Refuse(record.Conflict, "task %s has not ended: wait for it, or cancel it", running[0].ID)
+	}
+	if c.Change != record.UndoStep {
+		return record.Result{Code: record.OK}
+	}
+	aside := s.latecomers.ReceiversAside()
+	for i, name := range x.Group {
+		if r := s.undoAllowed(x, i, aside[name]); r.Code != record.OK {
+			return record.Refuse(r.Code, "%s: %s", name, r.Detail)
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+// undoAllowed checks that an undo would restore a namespace of the group, and lose no other work there.
+// hasAside means that a message to it waits for a loop, and could run between the undo and the restore.
+func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.Result {
+	n, flags := s.namespaces.Get(x.Group[position]), x.Members[position]
+	if loop := s.steps.Steered[x.Group[position]]; loop != x && loop.IsSteerable() {
+		return record.RefuseReplacement(loop.ID, x.Group[position])
+	}
+	if flags&loops.MemberRemoved != 0 {
+		return record.Refuse(record.Conflict, "the step has removed it with its history, so only a backup has its earlier content")
+	}
+	if n == nil {
+		return record.Result{Code: record.OK}
+	}
+	if x.Trace.IsRestored && flags&loops.MemberReceipt != 0 && n.Exists() {
+		return record.Refuse(record.Conflict, `only a receipt is left of the step, which an undo cannot use: use "farm ns restore", or remove the namespace`)
+	}
+	isOtherWork := func(t *record.Task) bool { return s.steps.Of(t) != x }
+	hasLatecomers := hasAside || slices.ContainsFunc(s.latecomers.ByLine[n.Name], isOtherWork)
+	if hasLatecomers || slices.ContainsFunc(n.Tasks, isOtherWork) {
+		return record.Refuse(record.Conflict, "it has unfinished tasks: wait for them, or cancel them")
+	}
+	if !x.IsLoop() && flags&loops.PartSucceeded == 0 {
+		if t := s.Task(x.PartID(0, position)); t != nil && t.Link() == nil {
+			return record.Refuse(record.Conflict, `task %s was submitted outside the step: use "farm ns restore"`, t.ID)
+		}
+	}
+	if flags&loops.MemberChanged == 0 || !n.Exists() {
+		return record.Result{Code: record.OK}
+	}
+	return canUndo(&s.namespaces, n, x, s.Level)
+}
+
+// removalsPerScan is large, because each scan sorts the keys that have changed since the last write to disk.
+const removalsPerScan = 64 * failuresPerScan
+
+// endTasksOf removes a portion of the waiting and failed tasks of a step. They must not stay as
+// failed tasks, because a retry would add some work of an undone step to the correct result.
+func (s *State) endTasksOf(x *loops.Step) {
+	for s.mayDo(record.Stepping) {
+		if x.Live > 0 {
+			s.cancelTasksOf(x)
+			continue
+		}
+		failed := loops.FailedIDs(s.tasks, x, x.ResumeFrom, removalsPerScan)
+		for i, id := range failed {
+			mustYield := x.Live > 0 || !s.mayDo(record.Stepping) // the removal of a request gives the step its live reply
+			if i%failuresPerScan == 0 && mustYield {             // stored logs have their portions end only here
+				break
+			}
+			t := s.tasks.Find(id)
+			s.entry.Spend(record.Stepping, t)
+			x.ResumeFrom = t.Link().Sent + 1
+			s.removeFailed(x, t)
+		}
+		if len(failed) > 0 {
+			continue
+		}
+		if !x.Undone && !s.retention.ForgetPartsWithFiles(x, &s.entry, s.memory.Portion(), s.moment()) {
+			return
+		}
+		x.Ending, x.Failed, x.ResumeFrom = false, 0, 0
+		if x.IsLoop() {
+			s.steps.RemoveMarks(x)
+		}
+		if !x.Undone {
+			s.ledgers.SaveRounds(x)
+			x.ReleaseCode(&s.blobs, s.Clock)
+			s.steps.Remove(x)
+		}
+		return
+	}
+}
+
+// removeFailed removes a failed task of a step that ends. A message beyond the patterns of the
+// undo's token stays, like the step's other changes outside its group.
+func (s *State) removeFailed(x *loops.Step, t *record.Task) {
+	if x.UndoKeeps(t, s.tasks, s.Level) {
+		x.KeepFailed(t, s.rec)
+		return
+	}
+	if s.permitsWork(x.UndoneBy, &record.RemoveTask{ID: t.ID}).Code != record.OK {
+		return
+	}
+	if t.Source() == source.Request {
+		s.linkReply(s.tasks.ByID[t.Tie().Reply], t)
+	}
+	x.TookBack = x.TookBack || !t.IsPart()
+	if s.Level >= since.KeptMessages && x.Undone && !t.IsPart() {
+		x.Removed++
+	}
+	s.retention.ForgetFinished(t, s.moment())
+}
+
+// cancelTasksOf cancels a portion of the live tasks of a step that ends, or of a round that is cut, the
+// newest first. When only the messages are left that outlast an undo, it lets these go.
+func (s *State) cancelTasksOf(x *loops.Step) {
+	isDoomed := (*record.Task).IsCutOff
+	if x.Ending {
+		isDoomed = func(t *record.Task) bool { return !x.OutlastsUndo(t, s.tasks, s.Level) }
+	}
+	doomed := s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x && isDoomed(t) })
+	if len(doomed) == 0 && x.Ending {
+		s.releaseMessagesOf(x)
+	}
+	for _, t := range slices.Backward(doomed) {
+		if !s.mayDo(record.Stepping) {
+			return
+		}
+		s.entry.Spend(record.Stepping, t)
+		switch {
+		case t.State == record.Queued && x.UndoKeeps(t, s.tasks, s.Level): // the status shows a failure, but no cancellation
+			s.fail(t, source.Dependency, "an undo has restored the receiver but not the sender: retry the message if it is still wanted")
+		case !t.State.Final():
+			s.cancelTask(t)
+		}
+	}
+}
+
+// followChange updates the trail before a task changes a namespace.
+func (s *State) followChange(n *record.Namespace, t *record.Task, c *record.Delta) {
+	d, x := &s.namespaces, s.steps.Of(t)
+	if (x == nil && !n.HasTrail) || t.UndoneStep(s.Level) != "" {
+		return
+	}
+	l := d.TrailOf(n)
+	isLook := t.Kind == record.Run && len(l.Steps) > 0 && d.OnlyImports(n, c)
+	switch {
+	case !isLook && x == nil && s.steps.CountsAsRepair(l, t, s.Level):
+		l.AddRepair(n, t, s.Order)
+		d.SaveItems(l, n, c)
+	case t.Kind != record.Run:
+		d.RemoveTrail(n)
+	case isLook, x != nil && s.extendTrail(l, n, x, t):
+		d.SaveItems(l, n, c)
+	case len(l.Steps) > 0:
+		d.CutTrail(l, 0, len(l.Steps))
+		d.PutTrail(n, l)
+	}
+}
+
+// followOwnRemoval updates the step of a method that is about to remove its namespace. The trail
+// goes with the namespace, and WasReset must not take that for the work of somebody else.
+func (s *State) followOwnRemoval(t *record.Task) {
+	s.ledgers.FollowOwnRemoval(t)
+	x := s.steps.Of(t)
+	if x == nil {
+		return
+	}
+	position, inGroup := x.Positions[t.Namespace]
+	if !inGroup {
+		return
+	}
+	if loops.WasReset(&s.namespaces, x, position) {
+		x.Members[position] |= loops.MemberReset
+	}
+	x.Members[position] &^= loops.MemberChanged
+	x.Members[position] |= loops.MemberRemoved
+}
+
+// extendTrail records that a step changes a namespace. It reports whether the step is the newest on
+// the trail, which it cannot become again after other work.
+func (s *State) extendTrail(l *record.Trail, n *record.Namespace, x *loops.Step, t *record.Task) bool {
+	position, inGroup := x.Positions[n.Name]
+	if !inGroup {
+		return false
+	}
+	if x.Members[position]&loops.MemberChanged != 0 {
+		if !n.HasTrail || l.Since > x.LastChange {
+			x.Members[position] |= loops.MemberReset
+		}
+		joinRepairs(&s.namespaces, l, n, x)
+		return l.Newest().Serial == x.Serial
+	}
+	x.Members[position] |= loops.MemberChanged
+	x.LastChange = s.Order
+	if !n.HasTrail {
+		l.Since = s.Order
+	}
+	isRepair := !x.IsLoop() && s.steps.CountsAsRepair(l, t, s.Level)
+	l.Steps = append(l.Steps, record.TrailStep{Serial: x.Serial, Base: n.Version, Complete: true, IsRepair: isRepair})
+	return true
+}
+
+// canUndo checks that an existing namespace can return to its content before a step.
+func canUndo(d *namespaces.Store, n *record.Namespace, x *loops.Step, level uint64) record.Result {
+	l := d.TrailOf(n)
+	at := loops.EntryToUndo(l, x)
+	if at < 0 {
+		return loops.RefuseLossOfWork(d, n, x, level)
+	}
+	switch step := l.Steps[at]; {
+	case step.Base == 0:
+		return record.Refuse(record.Conflict, "it has no version from before the step, which has created it")
+	case !step.Complete:
+		return record.Refuse(record.Conflict, "the step has overwritten more data than the history keeps")
+	}
+	return record.Result{Code: record.OK}
+}
+
+// planChange is Store.Plan, also for a task that undoes a step.
+func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, record.Result) {
+	d, id := &s.namespaces, t.UndoneStep(s.Level)
+	switch {
+	case t.Kind == record.Fork:
+		return loops.PlanFork(d, n, t, &s.gate)
+	case id == "":
+		return d.Plan(n, t, s.Level)
+	}
+	x := s.steps.Find(id)
+	switch {
+	case x == nil || !x.Undone:
+		return record.Delta{}, record.Refuse(record.Conflict, "step %.200s is not being undone", id)
+	case !n.Exists():
+		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", n.Name)
+	}
+	if r := canUndo(d, n, x, s.Level); r.Code != record.OK {
+		return record.Delta{}, r
+	}
+	l := d.TrailOf(n)
+	return d.Difference(n, d.ContentBefore(l, loops.EntryToUndo(l, x))), record.Result{Code: record.OK}
+}
+
+// releaseMessagesOf takes a portion of the live messages out of an undone step. Those of a loop
+// first enter their lines, in the order of their waves.
+func (s *State) releaseMessagesOf(x *loops.Step) {
+	for x.Held[loops.LoopGate] != nil && s.mayDo(record.Stepping) {
+		s.admit(x.FirstHeld(loops.LoopGate))
+	}
+	for _, t := range s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x }) {
+		if !s.mayDo(record.Stepping) {
+			return
+		}
+		s.entry.Spend(record.Stepping, t)
+		s.steps.Count(t, -1)
+		t.Options.Step = nil
+		if s.Level >= since.CommonTurns { // it no longer takes the turns of a loop
+			s.updateSide(t)
+		}
+		s.touch(t)
+		x.Kept++
+	}
+}
+
+// joinRepairs merges the repairs of a loop into its entry, if only repairs follow that entry.
+func joinRepairs(d *namespaces.Store, l *record.Trail, n *record.Namespace, x *loops.Step) {
+	at := l.BeforeRepairs()
+	if at < 0 || at == len(l.Steps)-1 || l.Steps[at].Serial != x.Serial {
+		return
+	}
+	own := d.SavedItems(l, at)
+	var added record.Delta
+	for key, it := range d.ContentBefore(l, at+1) { // sorted below
+		if !record.HasItem(own, key) {
+			added.Put = append(added.Put, it)
+		}
+	}
+	added.Sort()
+	repairs := record.Trail{Namespace: l.Namespace, Steps: slices.Clone(l.Steps[at+1:])}
+	l.Steps = l.Steps[:at+1]
+	if l.Newest().Complete {
+		d.AddSaved(l, n, own, added.Put)
+	}
+	d.CutTrail(&repairs, 0, len(repairs.Steps)) // only now, because their chunks need a reference
+	d.PutTrail(n, l)
+}
