@@ -17,8 +17,8 @@ import (
 	"farm/tasks"
 )
 
-// manualSprint is a farm with the loop "l", whose program is "exe". Each of its two workers has a token and
-// one member. The first wave of round 2 has begun, and no worker answers it.
+// manualSprint is a farm with the loop "l", whose program is "exe". Each of its two workers has a
+// token and one member. The first superstep of round 2 has begun, and no worker answers it.
 type manualSprint struct {
 	*securedCluster
 	machine *credential.Token
@@ -120,7 +120,7 @@ func TestReportOfASprintBeyondALogEntryCostsOnlyTheStretch(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		s := startManualSprint(t)
 		w := s.workers[0]
-		a := <-w.assigned // the wave has taken too long
+		a := <-w.assigned // the superstep has taken too long
 		if a.Step.GetReportsSprint() == 0 {
 			t.Fatalf("the worker gets %v", a)
 		}

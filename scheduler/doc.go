@@ -155,22 +155,22 @@
 // An event only counts, and marks its step as changed. Before the command ends, followUp calls
 // advanceStep, which draws the consequences. One round of a loop takes this way:
 //
-//	openStep       records the loop, after the client has checked its options (tasks/loop_stores.go)
-//	advanceLoop    begins a round when all tasks of the round before have succeeded
-//	beginStretch   opens a stretch, if the loop has an interval and an ordinary round has succeeded
-//	LayOut         gives the members their holders, on the slots that the loop keeps (loops/reservation.go)
-//	createParts    creates the parts, which are assigned like other tasks
-//	placeOnDraft   keeps a member with a draft on its holder, even if that drains (loops/drain.go)
-//	DraftOf        gives the leader the stretch and the member's count of tasks, for the assignment
-//	judgeReport    checks the report of the worker
-//	lossInReport   compares the stretch and the count in the report with the record
-//	keepChanges    applies the changed items, or only counts the task for the draft
-//	linkToStep     makes each submission of the task a message of the next wave
-//	leaveStep      counts the finished task
-//	admitWave      lets the next wave of messages into the lines, when a wave has ended
-//	endRound       counts the round, and lets a stretch continue or store
-//	advanceStore   creates one task in each member, which reports its draft
-//	advanceCommit  applies all drafts, and closes the stretch
+//	openStep        records the loop, after the client has checked its options (tasks/loop_stores.go)
+//	advanceLoop     begins a round when all tasks of the round before have succeeded
+//	beginStretch    opens a stretch, if the loop has an interval and an ordinary round has succeeded
+//	LayOut          gives the members their holders, on the slots that the loop keeps (loops/reservation.go)
+//	createParts     creates the parts, which are assigned like other tasks
+//	placeOnDraft    keeps a member with a draft on its holder, even if that drains (loops/drain.go)
+//	DraftOf         gives the leader the stretch and the member's count of tasks, for the assignment
+//	judgeReport     checks the report of the worker
+//	lossInReport    compares the stretch and the count in the report with the record
+//	keepChanges     applies the changed items, or only counts the task for the draft
+//	linkToStep      makes each submission of the task a message of the next superstep
+//	leaveStep       counts the finished task
+//	admitSuperstep  lets the next superstep of messages into the lines, when a superstep has ended
+//	endRound        counts the round, and lets a stretch continue or store
+//	advanceStore    creates one task in each member, which reports its draft
+//	advanceCommit   applies all drafts, and closes the stretch
 //
 // Between DraftOf and the report, the worker compares the count with its own before any code runs
 // (internal/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing

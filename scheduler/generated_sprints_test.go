@@ -33,18 +33,18 @@ var modelGroup = []string{"z0", "z1", "z2"}
 
 // modelCall is a part or a message of the model loop.
 type modelCall struct {
-	from, to int
-	wave     uint64
-	input    uint64 // the round of a part
+	from, to  int
+	superstep uint64
+	input     uint64 // the round of a part
 }
 
 // run returns the hash of the receiver after the call, and the messages that it sends.
 func (c modelCall) run(hash uint64) (uint64, []modelCall) {
-	const lastWave = 3
-	d := dice(hash).with(fmt.Sprint(c.wave, c.input))
+	const lastSuperstep = 3
+	d := dice(hash).with(fmt.Sprint(c.superstep, c.input))
 	var sent []modelCall
-	for i := 0; c.wave < lastWave && i < d.roll("messages", 3); i++ {
-		sent = append(sent, modelCall{from: c.to, to: d.nth(i).roll("receiver", len(modelGroup)), wave: c.wave + 1, input: uint64(d.nth(i))})
+	for i := 0; c.superstep < lastSuperstep && i < d.roll("messages", 3); i++ {
+		sent = append(sent, modelCall{from: c.to, to: d.nth(i).roll("receiver", len(modelGroup)), superstep: c.superstep + 1, input: uint64(d.nth(i))})
 	}
 	return uint64(d), sent
 }
@@ -56,8 +56,9 @@ func partsOfModel(round uint64) (parts []modelCall) {
 	return parts
 }
 
-// runModelWave makes the calls of a wave, and returns the next wave. It tells each new hash.
-func runModelWave(calls []modelCall, hashes []uint64, tell func(position int)) (next []modelCall) {
+// runModelSuperstep makes the calls of a superstep, and returns the next superstep. It tells each
+// new hash.
+func runModelSuperstep(calls []modelCall, hashes []uint64, tell func(position int)) (next []modelCall) {
 	for _, c := range calls {
 		var sent []modelCall
 		hashes[c.to], sent = c.run(hashes[c.to])
@@ -79,7 +80,7 @@ func runModel() (afterRound [][]uint64, states []map[uint64]bool) {
 	for round := range uint64(maxModelRounds + 1) {
 		afterRound = append(afterRound, slices.Clone(hashes))
 		for calls := partsOfModel(round + 1); len(calls) > 0; {
-			calls = runModelWave(calls, hashes, func(position int) { states[position][hashes[position]] = true })
+			calls = runModelSuperstep(calls, hashes, func(position int) { states[position][hashes[position]] = true })
 		}
 	}
 	return afterRound, states
@@ -173,7 +174,7 @@ func (a *attempt) followModel() {
 	a.Delta.Put = []Item{{Key: modelItem, Value: fmt.Append(nil, hash)}}
 	for _, c := range sent {
 		message := cell(a.nextID(), modelGroup[c.to])
-		message.Body, _ = proto.Marshal(&api.Work{Call: fmt.Sprint(c.wave, c.input)})
+		message.Body, _ = proto.Marshal(&api.Work{Call: fmt.Sprint(c.superstep, c.input)})
 		a.Submits = append(a.Submits, message)
 	}
 }
@@ -187,7 +188,7 @@ func (a *attempt) modelCall(position int) modelCall {
 	}
 	var work api.Work
 	_ = proto.Unmarshal(a.task.ReadBody(), &work) // exactModel notices any mistake
-	_, _ = fmt.Sscan(work.Call, &c.wave, &c.input)
+	_, _ = fmt.Sscan(work.Call, &c.superstep, &c.input)
 	return c
 }
 
@@ -212,12 +213,12 @@ func (exactModel) follow(h *history, _ *event) {
 
 // sprinter is the leader's side of a sprint, together with the members on its workers.
 type sprinter struct {
-	round, wave uint64 // the last that has run
-	hashes      []uint64
-	calls       []modelCall // of the next wave
+	round, superstep uint64 // the last that has run
+	hashes           []uint64
+	calls            []modelCall // of the next superstep
 }
 
-// leadSprints runs some waves of each sprint, and reports whether there was one.
+// leadSprints runs some supersteps of each sprint, and reports whether there was one.
 func (h *history) leadSprints() (found bool) {
 	for _, v := range h.s.Sprints(h.now) {
 		if !v.Ended {
@@ -235,16 +236,16 @@ func (h *history) leadSprint(v SprintInfo) {
 		c.Lost = "the leader has changed"
 	}
 	for i := 0; c.Lost == "" && c.End == nil && i <= h.roll("waves", 12); i++ {
-		p := h.runWave(v)
+		p := h.runSuperstep(v)
 		c.Round = p.round
-		if p.wave == 0 {
+		if p.superstep == 0 {
 			c.Notes = append(c.Notes, SprintNote{Round: p.round, IsPart: true, Outcome: encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x")})})
 		}
 		isLastRound := v.EndsWithRound || p.round >= v.Last || h.now >= v.Until
 		endsEarly := h.plan.has("early end of a sprint") && h.nth(i).roll("ends early", 12) == 0
 		isComplete := isLastRound && len(p.calls) == 0
-		if v.EndsWithWave || endsEarly || isComplete {
-			c.End = &SprintEnd{Wave: p.wave, IsFull: endsEarly && h.roll("full", 4) == 0}
+		if v.EndsWithSuperstep || endsEarly || isComplete {
+			c.End = &SprintEnd{Superstep: p.superstep, IsFull: endsEarly && h.roll("full", 4) == 0}
 		}
 	}
 	h.send("", c)
@@ -253,8 +254,9 @@ func (h *history) leadSprint(v SprintInfo) {
 	}
 }
 
-// runWave runs the next wave of a sprint. A loop without a program has one wave in each round.
-func (h *history) runWave(v SprintInfo) *sprinter {
+// runSuperstep runs the next superstep of a sprint. A loop without a program has one superstep in
+// each round.
+func (h *history) runSuperstep(v SprintInfo) *sprinter {
 	p := h.sprinters[v.Number]
 	if v.Told == 0 && (p == nil || p.round < v.Round) {
 		p = &sprinter{round: v.Round - 1}
@@ -263,18 +265,19 @@ func (h *history) runWave(v SprintInfo) *sprinter {
 		}
 		h.sprinters[v.Number] = p
 	}
-	p.wave++
+	p.superstep++
 	if len(p.calls) == 0 {
-		p.round, p.wave, p.calls = p.round+1, 0, partsOfModel(p.round+1)
+		p.round, p.superstep, p.calls = p.round+1, 0, partsOfModel(p.round+1)
 	}
 	if v.Loop != modelID {
 		p.calls = nil
 	}
-	p.calls = runModelWave(p.calls, p.hashes, func(int) {})
+	p.calls = runModelSuperstep(p.calls, p.hashes, func(int) {})
 	return p
 }
 
-// Workers, leaders, queues and backups disturb the model loop, and end its sprints in every wave.
+// Workers, leaders, queues and backups disturb the model loop, and end its sprints in every
+// superstep.
 func TestGeneratedSprints(t *testing.T) {
 	about := &subject{name: "sprints", without: []string{"send damaged commands"},
 		features: []string{sprints, "early end of a sprint", "short attempt", "new leader", "repeated report"},

@@ -76,7 +76,7 @@ func TestMessagesOfALoopRunByThePositionOfTheirSenders(t *testing.T) {
 	})
 }
 
-func TestLoopWaitsForAWaveThatHasTasks(t *testing.T) {
+func TestLoopWaitsForASuperstepThatHasTasks(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, level uint64) {
 		s := newSceneOfLevel(t, level)
 		s.do(loopOf(1, false))

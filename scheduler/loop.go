@@ -79,7 +79,7 @@ func (s *State) Journal(id string, token *record.Token, q record.JournalQuery) *
 //	state            condition                      next event
 //	between rounds   round == done                  the next round begins at once
 //	creating parts   round > done, LacksParts       each log entry creates a portion of the parts
-//	in a round       round > done, live > 0         the waves of messages run one after the other
+//	in a round       round > done, live > 0         the supersteps of messages run one after the other
 //	failed           NeedsRepair, nothing can run   the user resumes, retries or removes the failures
 //	stopped          IsStopped                      the user continues it, or it expires
 //	succeeded        HasSucceeded                   its record moves to the disk
@@ -102,8 +102,8 @@ func (s *State) advanceLoop(x *loops.Step) {
 		return
 	}
 	s.withholdStalled(x)
-	hasEndedWave := !x.LacksParts() && x.InWave[x.Wave] == 0
-	if hasEndedWave && x.Stretch.Withheld.Count > 0 {
+	hasEndedSuperstep := !x.LacksParts() && x.InSuperstep[x.Superstep] == 0
+	if hasEndedSuperstep && x.Stretch.Withheld.Count > 0 {
 		x.Stretch.Wanted = record.ByEffect
 		x.Stretch.Explain(record.ByEffect)
 		s.steps.BeginStore(x, s.moment())
@@ -132,15 +132,15 @@ func (s *State) advanceLoop(x *loops.Step) {
 	if x.LacksParts() || x.NeedsRepair() {
 		return
 	}
-	if x.InWave[x.Wave] == 0 && x.Live > 0 {
+	if x.InSuperstep[x.Superstep] == 0 && x.Live > 0 {
 		if x.Stretch.Phase == record.Drafting && x.Stretch.Wanted == record.ByMessage {
 			x.Stretch.Explain(record.ByMessage)
 			s.steps.BeginStore(x, s.moment())
 			return
 		}
-		x.Wave = x.NextWave(s.Level)
+		x.Superstep = x.NextSuperstep(s.Level)
 	}
-	s.admitWave(x)
+	s.admitSuperstep(x)
 }
 
 // endRound follows the success of all tasks of a round.

@@ -115,7 +115,7 @@ func (s *State) endDraftedRound(x *loops.Step) {
 		}
 		return
 	}
-	x.Wave = max(x.Wave, h.Sprint.Wave) // the next layout asks whether the round has sent messages
+	x.Superstep = max(x.Superstep, h.Sprint.Superstep) // the next layout asks whether the round has sent messages
 	h.Sprint = record.Sprint{}
 	s.holders.MeasureRound(x, s.moment())
 	s.holders.JudgeRound(x, h.Pace.Elapsed(s.Clock), s.Level)
@@ -222,7 +222,7 @@ func (s *State) DraftOf(t *record.Task) (d record.Draft) {
 		d.OpensSprint = h.Sprint.Number
 	}
 	if x.ReportsSprint(t) {
-		d.ReportsSprint, d.LastWave = h.Sprint.Number, h.Sprint.Wave
+		d.ReportsSprint, d.LastSuperstep = h.Sprint.Number, h.Sprint.Superstep
 		d.Unheard = slices.Contains(h.Sprint.Unheard, t.Worker)
 	}
 	return d
@@ -238,12 +238,13 @@ func (s *State) DraftHolder(namespace string, stretch uint64) string {
 	return s.namespaces.GetOrEmpty(namespace).Worker
 }
 
-// A store is one more wave. Each member gets a task that runs no code, and reports the draft as a delta.
-// The state checks that delta as usual, and keeps it in a record. The last report decides the store.
+// A store is one more superstep. Each member gets a task that runs no code, and reports the draft
+// as a delta. The state checks that delta as usual, and keeps it in a record. The last report
+// decides the store.
 //
-// Suppose that round 40 ends a stretch that began after round 10. The members then go from their content
-// after round 10 to their content after round 40, each in one version. A store can also come between two
-// waves, and the rest of that round is then ordinary.
+// Suppose that round 40 ends a stretch that began after round 10. The members then go from their
+// content after round 10 to their content after round 40, each in one version. A store can also
+// come between two supersteps, and the rest of that round is then ordinary.
 
 // advanceStore creates a portion of the store's tasks, and decides the store when all have succeeded.
 func (s *State) advanceStore(x *loops.Step) {

@@ -509,8 +509,8 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 	if before < since.RetentionByOutcome && s.Level >= since.RetentionByOutcome {
 		s.retention.BeginOutcomes()
 	}
-	if before < since.SkippedWaves && s.Level >= since.SkippedWaves {
-		for _, x := range s.steps.Loops { // one may stand still before an empty wave
+	if before < since.SkippedSupersteps && s.Level >= since.SkippedSupersteps {
+		for _, x := range s.steps.Loops { // one may stand still before an empty superstep
 			s.steps.Changed(x, x.Active)
 		}
 	}

@@ -93,7 +93,7 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 			x.LendOptions(t, s.Level)
 			x.FollowMessage(t, s.Level)
 			s.holders.StoreBeforePausedMessage(x, t, s.Level)
-			x.CountSprintedWaves(t, parent)
+			x.CountSprintedSupersteps(t, parent)
 			s.latecomers.KeepOrderOfSending(t, &s.steps)
 		}
 	case parent != nil && parent.Link() == nil && s.Level >= since.RecordedSteps:

@@ -21,9 +21,10 @@ import (
 // ended. A part that is blocked admits messages too, because it may be waiting for them.
 //
 // A loop must give the same result however it is interrupted, and a sum of floats depends on its
-// order. So a round runs in waves: first all parts, then their messages, then the messages of those.
-// A wave enters the lines by the position of the senders, and then in the order of sending. After a
-// failure, the loop admits nothing, and withholds the later messages of that receiver again.
+// order. So a round runs in supersteps: first all parts, then their messages, then the messages of
+// those. A superstep enters the lines by the position of the senders, and then in the order of
+// sending. After a failure, the loop admits nothing, and withholds the later messages of that
+// receiver again.
 //
 // A task outside the group sends with the position of the group's last namespace on its way. If c0 asks two
 // such tasks, either can answer first. So their answers get the order of the questions.
@@ -74,20 +75,21 @@ func (s *State) withhold(x *loops.Step, t *record.Task) {
 	switch {
 	case !x.IsLoop():
 		f.OfSteps.Add(t)
-	case t.Sending().InWave:
+	case t.Sending().InSuperstep:
 		f.OfLoops.Add(t)
 	}
 }
 
-// roomInWave checks that the receiver of a message has room for it, if the sender belongs to a loop. b has the
-// earlier submissions of the report.
+// roomInSuperstep checks that the receiver of a message has room for it, if the sender belongs to a
+// loop. b has the earlier submissions of the report.
 //
-// Messages that multiply in each wave would otherwise fill the queue of all users. Other senders count only the
-// line. So the withheld messages of a failed loop refuse neither a repair nor the work of others.
-func roomInWave(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
+// Messages that multiply in each superstep would otherwise fill the queue of all users. Other
+// senders count only the line. So the withheld messages of a failed loop refuse neither a repair
+// nor the work of others.
+func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
 	isInLoop := sender.Link() != nil && sender.Link().InLoop
 	waiting := len(line) + l.WithheldFor[c.Namespace] + b.queued[c.Namespace]
-	if level < since.CountedWaves || !isInLoop || waiting < record.MaxNamespaceQueue {
+	if level < since.CountedSupersteps || !isInLoop || waiting < record.MaxNamespaceQueue {
 		return record.Result{Code: record.OK}
 	}
 	return record.Refuse(record.Limit, "%d messages wait for namespace %s, which is the limit: unless they multiply by mistake, "+
@@ -122,7 +124,7 @@ func (s *State) endWithholding(t *record.Task) {
 		k.Rank = cmp.Or(k.Rank, t.Order)
 	}
 	if x := t.Options.Sending; x != nil {
-		x.InWave = false
+		x.InSuperstep = false
 	}
 	s.touch(t)
 	s.enqueue(t)
@@ -143,11 +145,11 @@ func (s *State) admitBehindParts(x *loops.Step) {
 	}
 }
 
-// admitWave admits a portion of the messages in the current wave of a loop.
-func (s *State) admitWave(x *loops.Step) {
+// admitSuperstep admits a portion of the messages in the current superstep of a loop.
+func (s *State) admitSuperstep(x *loops.Step) {
 	for x.Admitted < maxAdmitted && s.mayDo(record.Stepping) {
 		t := x.FirstHeld(loops.LoopGate)
-		if t == nil || t.Link().Wave > x.Wave {
+		if t == nil || t.Link().Superstep > x.Superstep {
 			return
 		}
 		if x.Resumed != 0 { // the message or its sender can be older than the resumption

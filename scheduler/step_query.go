@@ -27,7 +27,7 @@ func (s *State) describeStep(x *loops.Step) *record.StepInfo {
 	return &record.StepInfo{ID: x.ID, Group: x.Group, Task: x.Task, Began: x.Began, Active: x.Active,
 		Cells: x.Parts, Messages: x.Live - x.Parts, Undone: x.IsUndoneForGood(), Removed: x.Removed, Kept: x.Kept,
 		State: s.loopState(x), Rounds: x.Rounds, Done: x.Done, Stopping: x.Stopping, Agreed: x.Agreed,
-		Failures: x.Failed, Refusal: x.Refusal, Blocked: cmp.Or(s.steps.DescribeWaveBlock(x, s.blocked.ByNamespace), s.describeStandstill(x)),
+		Failures: x.Failed, Refusal: x.Refusal, Blocked: cmp.Or(s.steps.DescribeSuperstepBlock(x, s.blocked.ByNamespace), s.describeStandstill(x)),
 		Steerable: x.IsSteerable(), Cutting: x.Cut.IsOrdered(), RoundTime: x.Stretch.Pace.Round, StretchInfo: x.DescribeStretches()}
 }
 
@@ -284,7 +284,7 @@ func (s *State) Sprints(now int64) (list []record.SprintInfo) {
 		if !v.Ended {
 			v.Last, v.Until, v.Stops = x.LastOfStretch(), h.DueAt(), x.StopsAfterRound() || x.Cut.IsOrdered()
 			v.EndsWithRound = v.Stops || s.obstacleToStretch(x) != record.NoCause
-			v.EndsWithWave = !s.callsPassFreely(x)
+			v.EndsWithSuperstep = !s.callsPassFreely(x)
 			s.holders.JudgeSprint(x, &v, at)
 		}
 		list = append(list, v)

@@ -17,14 +17,14 @@ import (
 // knows nothing, and the log gets an entry only twice a second.
 
 const (
-	tellsEvery    = record.Second / 2
-	returnsWaveIn = 5 * record.Second
+	tellsEvery         = record.Second / 2
+	returnsSuperstepIn = 5 * record.Second
 )
 
 type playedSprint struct {
-	round, wave       uint64
-	waveBegan, toldAt int64
-	calls             []*playedCall // of the wave, until they end
+	round, superstep       uint64
+	superstepBegan, toldAt int64
+	calls                  []*playedCall // of the superstep, until they end
 }
 
 type playedCall struct {
@@ -57,7 +57,7 @@ func (f *sharedFarm) callsOn(w *record.Worker) (calls []*playedCall) {
 func (f *sharedFarm) nextEventOfSprints() int64 {
 	next := int64(math.MaxInt64)
 	for _, p := range f.sprints {
-		next = min(next, p.waveBegan+returnsWaveIn)
+		next = min(next, p.superstepBegan+returnsSuperstepIn)
 		for _, c := range p.calls {
 			if c.ends != 0 {
 				next = min(next, c.ends)
@@ -85,7 +85,7 @@ func (f *sharedFarm) leadSprints() {
 			f.t.Fatal(v.Lost)
 		case p == nil:
 			f.sprints[v.Number] = &playedSprint{round: v.Round, toldAt: f.now}
-			f.sendWave(v)
+			f.sendSuperstep(v)
 		default:
 			f.leadSprint(v, p)
 		}
@@ -97,29 +97,29 @@ func (f *sharedFarm) leadSprint(v record.SprintInfo, p *playedSprint) {
 	p.calls = slices.DeleteFunc(p.calls, func(c *playedCall) bool { return c.ends != 0 && c.ends <= f.now })
 	isLastRound := v.EndsWithRound || p.round >= v.Last || f.now >= v.Until
 	switch {
-	case len(p.calls) > 0 && f.now < p.waveBegan+returnsWaveIn:
-	case len(p.calls) > 0, v.EndsWithWave:
-		f.tell(v, &record.SprintEnd{Wave: p.wave})
-	case f.hasRing && p.wave == 0:
-		p.wave++
-		f.sendWave(v)
+	case len(p.calls) > 0 && f.now < p.superstepBegan+returnsSuperstepIn:
+	case len(p.calls) > 0, v.EndsWithSuperstep:
+		f.tell(v, &record.SprintEnd{Superstep: p.superstep})
+	case f.hasRing && p.superstep == 0:
+		p.superstep++
+		f.sendSuperstep(v)
 	case isLastRound:
-		f.tell(v, &record.SprintEnd{Wave: p.wave})
+		f.tell(v, &record.SprintEnd{Superstep: p.superstep})
 	default:
-		p.round, p.wave = p.round+1, 0
-		f.sendWave(v)
+		p.round, p.superstep = p.round+1, 0
+		f.sendSuperstep(v)
 		if f.now >= p.toldAt+tellsEvery {
 			f.tell(v, nil)
 		}
 	}
 }
 
-func (f *sharedFarm) sendWave(v record.SprintInfo) {
+func (f *sharedFarm) sendSuperstep(v record.SprintInfo) {
 	p, takes := f.sprints[v.Number], f.takes[v.Loop]
-	if p.wave > 0 {
+	if p.superstep > 0 {
 		takes = millisecond
 	}
-	p.waveBegan = f.now
+	p.superstepBegan = f.now
 	asked := f.state.steps.Open[v.Loop].Task.Options.Requires.ForPlacement().Amounts
 	for _, name := range v.Group {
 		p.calls = append(p.calls, &playedCall{loop: v.Loop, on: f.state.holders.Of(name), asked: asked, takes: takes, arrived: f.now})
@@ -138,13 +138,13 @@ func (f *sharedFarm) tell(v record.SprintInfo, end *record.SprintEnd) {
 	}
 }
 
-// endSprints returns the present waves to the log.
+// endSprints returns the present supersteps to the log.
 func (f *sharedFarm) endSprints() {
 	f.t.Helper()
 	f.leadSprints()
 	for _, v := range f.state.Sprints(f.now) {
 		if p := f.sprints[v.Number]; p != nil {
-			f.tell(v, &record.SprintEnd{Wave: p.wave})
+			f.tell(v, &record.SprintEnd{Superstep: p.superstep})
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -154,10 +154,10 @@ func TestStepListsTheMessagesWithFiles(t *testing.T) {
 }
 
 func TestWithheldMessagesCountForTheirReceiver(t *testing.T) {
-	if record.MaxNamespaceQueue != wave.MaxReceived || record.MaxLive != wave.MaxSent {
+	if record.MaxNamespaceQueue != superstep.MaxReceived || record.MaxLive != superstep.MaxSent {
 		t.Error("the workers have other limits")
 	}
-	for level, want := range map[uint64]record.TaskState{since.CountedWaves - 1: record.Succeeded, since.CountedWaves: record.Failed} {
+	for level, want := range map[uint64]record.TaskState{since.CountedSupersteps - 1: record.Succeeded, since.CountedSupersteps: record.Failed} {
 		s := newStretchSceneOfLevel(t, level).scene
 		s.do(loopOf(1, false))
 		parts := s.heads()

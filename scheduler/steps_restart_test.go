@@ -419,7 +419,7 @@ func TestLoopContinuesWithoutASkippedMessage(t *testing.T) {
 }
 
 func TestLoopWithoutATaskIsAProblem(t *testing.T) {
-	s := newStepBank(t) // its level does not pass an empty wave
+	s := newStepBank(t) // its level does not pass an empty superstep
 	s.want(record.OK, "", &record.OpenStep{ID: "l", Group: []string{"acct-1", "acct-2"}, Rounds: 1, Task: methodCall("", "", "A.Tick", "")})
 	c := record.Complete{Status: record.Success}
 	ask(&c, "l/1", "acct-1", "acct-3")
@@ -434,6 +434,6 @@ func TestLoopWithoutATaskIsAProblem(t *testing.T) {
 	wantProblem(false)
 	s.report(s.state.Head("acct-2").ID, record.Complete{Status: record.Success})
 	wantProblem(true)
-	s.want(record.OK, "", &record.RaiseLevel{Level: since.SkippedWaves})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.SkippedSupersteps})
 	wantProblem(false)
 }

@@ -9,15 +9,16 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
-// These tests play the leader of the loop "l", which has 30 rounds. Round 1 is ordinary, so its first sprint
-// begins with round 2. Wave 0 of a round runs the parts, and wave 1 delivers their messages.
+// These tests play the leader of the loop "l", which has 30 rounds. Round 1 is ordinary, so its
+// first sprint begins with round 2. Superstep 0 of a round runs the parts, and superstep 1 delivers
+// their messages.
 
 const sprintedLoopRounds = 30
 
@@ -69,7 +70,7 @@ func (s *stretchScene) endSprint(round uint64, end record.SprintEnd) {
 func (s *stretchScene) sprintToSuccess() {
 	s.t.Helper()
 	for s.runToEnd(); len(s.state.Sprints(0)) > 0; s.runToEnd() {
-		s.endSprint(s.loop().Rounds, record.SprintEnd{Wave: 1})
+		s.endSprint(s.loop().Rounds, record.SprintEnd{Superstep: 1})
 	}
 	s.wantRounds(record.Succeeded, s.loop().Rounds)
 }
@@ -118,11 +119,11 @@ func TestSprintHasNoTasks(t *testing.T) {
 	s.wantLosses(0, "")
 }
 
-func TestSprintReturnsToTheLogInAnyWave(t *testing.T) {
+func TestSprintReturnsToTheLogInAnySuperstep(t *testing.T) {
 	for _, round := range []uint64{2, 3, 9, sprintedLoopRounds} {
 		for last := range uint64(2) {
 			s := newSprint(t)
-			s.endSprint(round, record.SprintEnd{Wave: last})
+			s.endSprint(round, record.SprintEnd{Superstep: last})
 			s.sprintToSuccess()
 			s.wantLosses(0, "")
 		}
@@ -224,7 +225,7 @@ func TestSprintFollowsTheStoreForAnOccasionalFile(t *testing.T) {
 	s.do(uploadOf("frame"))
 	s.do(s.loopOfMethods(sprintedLoopRounds))
 	s.runToEnd()
-	s.endSprint(7, record.SprintEnd{Wave: 1})
+	s.endSprint(7, record.SprintEnd{Superstep: 1})
 	c := s.reportIn("c0")
 	c.Files = manifestOf("frame")
 	s.do(c)
@@ -306,7 +307,7 @@ func (s *stretchScene) giveLoopAToken(queues string) {
 }
 
 func TestReasonsToEndASprint(t *testing.T) {
-	const goesOn, withRound, withWave = "", "round", "wave"
+	const goesOn, withRound, withSuperstep = "", "round", "wave"
 	for name, row := range map[string]struct {
 		cause func(*stretchScene)
 		want  string
@@ -317,14 +318,14 @@ func TestReasonsToEndASprint(t *testing.T) {
 		"work elsewhere":       {func(s *stretchScene) { s.call("read", "other") }, goesOn},
 		"drain":                {func(s *stretchScene) { s.drain("w") }, withRound},
 		"far end":              {func(s *stretchScene) { s.endIn("w", 20*record.Second) }, goesOn},
-		"paused queue":         {func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)}) }, withWave},
-		"new limit":            {func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))}) }, withWave},
+		"paused queue":         {func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)}) }, withSuperstep},
+		"new limit":            {func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))}) }, withSuperstep},
 		"other queue":          {func(s *stretchScene) { s.do(&record.SetQueue{Name: "other", Paused: new(true)}) }, goesOn},
-		"full disk":            {func(s *stretchScene) { s.do(&record.SetFull{Reason: "n1"}) }, withWave},
-		"revoked token":        {func(s *stretchScene) { s.state.steps.Open["l"].By = "revoked" }, withWave},
+		"full disk":            {func(s *stretchScene) { s.do(&record.SetFull{Reason: "n1"}) }, withSuperstep},
+		"revoked token":        {func(s *stretchScene) { s.state.steps.Open["l"].By = "revoked" }, withSuperstep},
 		"new worker":           {func(s *stretchScene) { s.do(s.worker("spare")) }, goesOn},
 		"token for all queues": {func(s *stretchScene) { s.giveLoopAToken("*") }, goesOn},
-		"token for its parts":  {func(s *stretchScene) { s.giveLoopAToken("sim") }, withWave},
+		"token for its parts":  {func(s *stretchScene) { s.giveLoopAToken("sim") }, withSuperstep},
 		"near end, and no entry": {func(s *stretchScene) {
 			s.endIn("w", 20*record.Second)
 			s.now += 18 * record.Second
@@ -340,7 +341,7 @@ func TestReasonsToEndASprint(t *testing.T) {
 			s := newSprint(t)
 			row.cause(s)
 			v := s.sprint()
-			if v.EndsWithRound != (row.want == withRound) || v.EndsWithWave != (row.want == withWave) || v.Lost != "" {
+			if v.EndsWithRound != (row.want == withRound) || v.EndsWithSuperstep != (row.want == withSuperstep) || v.Lost != "" {
 				t.Errorf("the sprint is %+v", v)
 			}
 		})
@@ -353,7 +354,7 @@ func TestSprintKnowsItsLastRoundAndItsTime(t *testing.T) {
 		t.Errorf("the sprint is %+v at %d", v, s.now)
 	}
 	s.wait(interval)
-	s.endSprint(9, record.SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Superstep: 1})
 	s.wantSprintFrom(10)
 	s.wantRounds(record.Running, 9)
 }
@@ -376,7 +377,7 @@ func TestDrainDuringASprintCostsNoRound(t *testing.T) {
 	if got := s.unstoredOn("w"); got != len(trio) {
 		t.Errorf("the worker waits for %d drafts", got)
 	}
-	s.endSprint(9, record.SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Superstep: 1})
 	s.runToEnd()
 	s.wantRounds(record.Running, 9)
 	s.wantLosses(0, "")
@@ -384,7 +385,7 @@ func TestDrainDuringASprintCostsNoRound(t *testing.T) {
 
 func TestVotesOfASprintEndItsLoop(t *testing.T) {
 	s := newSprint(t)
-	s.endSprint(9, record.SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Superstep: 1})
 	for _, name := range trio {
 		c := s.reportIn(name)
 		c.VotesToStop = true
@@ -396,7 +397,7 @@ func TestVotesOfASprintEndItsLoop(t *testing.T) {
 
 func TestFailureInASprintNamesItsRound(t *testing.T) {
 	s := newSprint(t)
-	s.endSprint(9, record.SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Superstep: 1})
 	s.do(asFailure(s.reportIn("c1")))
 	s.runToEnd()
 	s.wantRounds(record.Failed, 1)
@@ -433,7 +434,7 @@ func TestLossesOfASprint(t *testing.T) {
 		"miscounted the rounds": func(s *stretchScene) { s.do(s.progress(9, record.SprintNote{Round: 9, Position: 3})) },
 		"miscounted the rounds since": func(s *stretchScene) {
 			c := s.progress(9)
-			c.End = &record.SprintEnd{Wave: record.MaxMessageDepth}
+			c.End = &record.SprintEnd{Superstep: record.MaxMessageDepth}
 			s.do(c)
 		},
 	} {
@@ -503,11 +504,11 @@ func TestNotesOfASprintReachTheJournalOnce(t *testing.T) {
 func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 	for unheard, want := range map[string]string{"w": "9c0:note", "other": ""} {
 		s := newSprint(t)
-		s.endSprint(9, record.SprintEnd{Wave: 1, Unheard: []string{unheard}})
+		s.endSprint(9, record.SprintEnd{Superstep: 1, Unheard: []string{unheard}})
 		c := s.reportIn("c0")
 		c.Outcome = noteOf(9, 0, true, &api.Outcome{Value: []byte("9"), Stdout: []byte("told before")}).Outcome
 		c.Notes = [][]byte{noteOf(9, 0, false, &api.Outcome{Stdout: []byte("note")}).Outcome}
-		if d := s.state.DraftOf(s.state.Head("c0")); d.Unheard != (want != "") || d.LastWave != 1 {
+		if d := s.state.DraftOf(s.state.Head("c0")); d.Unheard != (want != "") || d.LastSuperstep != 1 {
 			t.Errorf("the draft is %+v", d)
 		}
 		s.do(c)
@@ -518,10 +519,10 @@ func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 	}
 }
 
-func TestFullWaveIsExplained(t *testing.T) {
+func TestFullSuperstepIsExplained(t *testing.T) {
 	s := newSprint(t)
 	s.endSprint(9, record.SprintEnd{IsFull: true})
-	if list := s.state.Journal("l", nil, record.JournalQuery{}).Warnings; len(list) != 1 || list[0].Text != loops.FullWaveNotice {
+	if list := s.state.Journal("l", nil, record.JournalQuery{}).Warnings; len(list) != 1 || list[0].Text != loops.FullSuperstepNotice {
 		t.Errorf("the warnings are %+v", list)
 	}
 }
@@ -530,7 +531,7 @@ func TestRoundsOfASprintEndTheStreakOfStores(t *testing.T) {
 	s := newSprint(t)
 	for i := range uint64(loops.ExplainedStreak) {
 		s.call(fmt.Sprint("read", i), "c0")
-		s.endSprint(s.sprint().Round+6, record.SprintEnd{Wave: 1})
+		s.endSprint(s.sprint().Round+6, record.SprintEnd{Superstep: 1})
 		s.do(&record.Cancel{ID: fmt.Sprint("read", i)})
 		s.state.steps.Open["l"].Stretch.Wanted = record.ByFiles
 		s.runToEnd()
@@ -549,11 +550,11 @@ func (s *stretchScene) reportWithMessages(count int) *record.Complete {
 }
 
 func TestReportOfASprintHasTheMessagesOfManyCalls(t *testing.T) {
-	if loops.MaxUndelivered != wave.MaxUndelivered || loops.MaxUndeliveredBytes != wave.MaxUndeliveredBytes {
+	if loops.MaxUndelivered != superstep.MaxUndelivered || loops.MaxUndeliveredBytes != superstep.MaxUndeliveredBytes {
 		t.Error("the workers have other limits")
 	}
 	s := newSprint(t)
-	s.endSprint(9, record.SprintEnd{Wave: 5})
+	s.endSprint(9, record.SprintEnd{Superstep: 5})
 	c := s.reportWithMessages(record.MaxBroadcast + 1)
 	for _, message := range c.Submits {
 		message.Body = make([]byte, record.MaxSubmitBytes/record.MaxBroadcast)
@@ -576,7 +577,7 @@ func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 	} {
 		t.Run(detail, func(t *testing.T) {
 			s := newSprint(t)
-			s.endSprint(25, record.SprintEnd{Wave: 1})
+			s.endSprint(25, record.SprintEnd{Superstep: 1})
 			s.refused(report(s), record.Stale, "is lost")
 			s.runToRound(5)
 			s.wantRounds(record.Running, 4)
@@ -594,7 +595,7 @@ func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 func TestOtherLossesKeepNoRoundsInTheLog(t *testing.T) {
 	for shortage, next := range map[string]uint64{"": 3, "too large": 2 + record.RoundsAfterShortage} {
 		s := newSprint(t)
-		s.endSprint(25, record.SprintEnd{Wave: 1})
+		s.endSprint(25, record.SprintEnd{Superstep: 1})
 		c := s.reportIn("c0")
 		c.Status, c.Shortage = record.DraftLost, shortage
 		s.refused(c, record.Stale, "is lost")
@@ -608,7 +609,7 @@ func TestFullMemoryDoesNotHoldUpTheReportOfASprint(t *testing.T) {
 	if !s.sprint().EndsWithRound {
 		t.Error("the sprint goes on")
 	}
-	s.endSprint(9, record.SprintEnd{Wave: 1})
+	s.endSprint(9, record.SprintEnd{Superstep: 1})
 	if x := s.loop(); x.Cells == 0 {
 		t.Errorf("the loop is %+v", x)
 	}

@@ -190,7 +190,7 @@ func TestCutWaitsForTheEndOfASprint(t *testing.T) {
 	if v := s.sprint(); v.Last != 6 || v.EndsWithRound {
 		t.Fatalf("the loop catches up with the sprint %+v", v)
 	}
-	s.endSprint(6, record.SprintEnd{Wave: 1})
+	s.endSprint(6, record.SprintEnd{Superstep: 1})
 	s.runToEnd()
 	s.wantRounds(record.Cancelled, 6)
 }

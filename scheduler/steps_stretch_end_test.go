@@ -224,7 +224,7 @@ func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
 		s.runIn("c0", "c1")
 		s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
 		c := s.reportIn("c2")
-		if s.state.Level >= since.RequestedStores { // a new message would let the loop store before its wave
+		if s.state.Level >= since.RequestedStores { // a new message would let the loop store before its superstep
 			c.Submits = nil
 		}
 		s.do(c)

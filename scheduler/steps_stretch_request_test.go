@@ -144,7 +144,7 @@ func TestRequestEndsASprint(t *testing.T) {
 	if !s.sprint().EndsWithRound {
 		t.Fatal("the sprint goes on")
 	}
-	s.endSprint(25, record.SprintEnd{Wave: 1})
+	s.endSprint(25, record.SprintEnd{Superstep: 1})
 	s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
 	s.wantRounds(record.Running, 25)
 	s.refused(stretchedLoop(20, false), record.Conflict, "has reached round")

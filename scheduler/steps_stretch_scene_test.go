@@ -153,11 +153,11 @@ func (s *stretchScene) run(t *record.Task) *record.Complete {
 	case d.Stores:
 	case d.OpensSprint != 0:
 		kept.sprintsFrom = round
-	case d.ReportsSprint != 0 && d.LastWave > 0:
+	case d.ReportsSprint != 0 && d.LastSuperstep > 0:
 		kept.log += strings.TrimPrefix(logAfter(round), logAfter(kept.sprintsFrom-1))
 	case d.ReportsSprint != 0:
 		kept.log += strings.TrimPrefix(logAfter(round-1), logAfter(kept.sprintsFrom-1))
-		fallthrough // the last wave has run the parts
+		fallthrough // the last superstep has run the parts
 	case t.IsPart() && strings.HasPrefix(t.ID, "l/"):
 		kept.log += fmt.Sprint(" ", round)
 		for _, name := range strings.Fields(trio[(position+1)%len(trio)] + " " + s.sendsTo) {

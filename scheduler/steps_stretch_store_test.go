@@ -33,7 +33,7 @@ func TestStretchMakesOneVersion(t *testing.T) {
 	s.wantLog("c0", ">")
 }
 
-func TestStoreBetweenTwoWavesCountsOnlyCompleteRounds(t *testing.T) {
+func TestStoreBetweenTwoSuperstepsCountsOnlyCompleteRounds(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(5)
 		s.sendsTo = "outside"

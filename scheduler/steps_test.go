@@ -156,9 +156,9 @@ func (s *scene) roundReport(t *record.Task) *record.Complete {
 // Failures, stops, small portions and restarts change neither the result nor the state of a replica.
 func TestBrokenLoopEqualsUnbrokenOne(t *testing.T) {
 	const (
-		rounds    = 3
-		firstWave = " x xc0 xc1 xc2"
-		lastWave  = " xc0c0 xc1c0 xc2c0 xc0c1 xc1c1 xc2c1 xc0c2 xc1c2 xc2c2"
+		rounds         = 3
+		firstSuperstep = " x xc0 xc1 xc2"
+		lastSuperstep  = " xc0c0 xc1c0 xc2c0 xc0c1 xc1c1 xc2c1 xc0c2 xc1c2 xc2c2"
 	)
 	for seed := range uint64(12) {
 		s, rnd := newStepScene(t), rand.New(rand.NewPCG(seed, 0))
@@ -180,8 +180,8 @@ func TestBrokenLoopEqualsUnbrokenOne(t *testing.T) {
 				}
 			}
 		}
-		s.wantLog("c0", ">"+strings.Repeat(firstWave+lastWave, rounds))
-		s.wantLog("c2", ">"+strings.Repeat(firstWave, rounds))
+		s.wantLog("c0", ">"+strings.Repeat(firstSuperstep+lastSuperstep, rounds))
+		s.wantLog("c2", ">"+strings.Repeat(firstSuperstep, rounds))
 	}
 }
 

@@ -98,11 +98,11 @@ func TestResumedMessageKeepsItsOwnResources(t *testing.T) {
 	}
 }
 
-func TestLoopPassesAnEmptyWave(t *testing.T) {
+func TestLoopPassesAnEmptySuperstep(t *testing.T) {
 	for _, raisesLate := range []bool{false, true} {
 		s := newStepBank(t)
 		if !raisesLate {
-			s.want(record.OK, "", &record.RaiseLevel{Level: since.SkippedWaves})
+			s.want(record.OK, "", &record.RaiseLevel{Level: since.SkippedSupersteps})
 		}
 		s.want(record.OK, "", &record.OpenStep{ID: "l", Group: []string{"acct-1", "acct-2"}, Rounds: 1, Task: methodCall("", "", "A.Tick", "")})
 		c := record.Complete{Status: record.Success}
@@ -112,7 +112,7 @@ func TestLoopPassesAnEmptyWave(t *testing.T) {
 		s.report(s.state.Head("acct-2").ID, record.Complete{Status: record.Success})
 		if raisesLate {
 			s.wantState("l/1r", record.Queued)
-			s.want(record.OK, "", &record.RaiseLevel{Level: since.SkippedWaves})
+			s.want(record.OK, "", &record.RaiseLevel{Level: since.SkippedSupersteps})
 		}
 		s.send("l/1r")
 		if got := s.state.StepInfo("l", nil).State; got != record.Succeeded {

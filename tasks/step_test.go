@@ -74,8 +74,8 @@ func TestStepWithRelativeDeadlineIsPaced(t *testing.T) {
 		if _, err := v.Run(t.Context(), Task{Source: "1", Within: 2 * time.Second}); err != nil {
 			t.Fatal(err)
 		}
-		if waves := int(time.Since(began) / time.Second); waves != 4 { // of fake time
-			t.Errorf("the tasks came in %d waves, want 4", waves)
+		if supersteps := int(time.Since(began) / time.Second); supersteps != 4 { // of fake time
+			t.Errorf("the tasks came in %d waves, want 4", supersteps)
 		}
 	})
 }

@@ -134,7 +134,8 @@ func (m *mixed) checkRing(id string, rounds int) {
 	m.expectOutput(values.what, m.output(m.old, values.command...), values.want)
 }
 
-// runRing runs the last countedRounds of a loop. An ordinary round needs a log entry or more for each wave.
+// runRing runs the last countedRounds of a loop. An ordinary round needs a log entry or more for
+// each superstep.
 func (m *mixed) runRing(binary, id string, rounds int, isOrdinary bool, flags ...string) {
 	m.t.Helper()
 	before := m.logEntries()

@@ -168,7 +168,7 @@ func checkStoredStepRecords(t *testing.T, farm *dev) {
 
 // valuesAfter returns the values of a stored loop after some rounds. They depend on the order of
 // all messages. In each round, a namespace adds to its value and sends it to all, and then gets a 1
-// in a second wave.
+// in a second superstep.
 func valuesAfter(rounds int) (x [3]int) {
 	for round := 1; round <= rounds; round++ {
 		for i := range x {

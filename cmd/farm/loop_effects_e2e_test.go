@@ -71,19 +71,19 @@ func TestEffectsOfLoops(t *testing.T) {
 	startEffectFarm(t, localfarm.ClusterOptions{}).runPlans(t, []string{"methods", "vm", "yaegi"}, ways)
 }
 
-// runPlans begins a plan with each effect: in each wave in the nightly tier, and in one wave in the
-// gate, where the runners also divide the common effects among them.
+// runPlans begins a plan with each effect: in each superstep in the nightly tier, and in one
+// superstep in the gate, where the runners also divide the common effects among them.
 func (f *effectFarm) runPlans(t *testing.T, runners, ways []string) {
 	for i, runner := range runners {
 		choices := effectsByRunner[runner]
 		for j, effect := range choices {
-			for wave := range effectWaves {
+			for superstep := range effectSupersteps {
 				isForOtherRunner := j < len(commonEffects) && j%len(runners) != i
-				if !tier.IsNightly && (isForOtherRunner || wave != (i+j/len(runners))%effectWaves) {
+				if !tier.IsNightly && (isForOtherRunner || superstep != (i+j/len(runners))%effectSupersteps) {
 					continue
 				}
-				plan := generatePlan(rand.New(rand.NewPCG(seeds.Chosen(), uint64(1000*i+10*j+wave))), effect, wave, choices)
-				t.Run(fmt.Sprintf("%s/%s/wave%d", runner, effect, wave), func(t *testing.T) { f.compareWays(t, runner, plan, ways) })
+				plan := generatePlan(rand.New(rand.NewPCG(seeds.Chosen(), uint64(1000*i+10*j+superstep))), effect, superstep, choices)
+				t.Run(fmt.Sprintf("%s/%s/wave%d", runner, effect, superstep), func(t *testing.T) { f.compareWays(t, runner, plan, ways) })
 			}
 		}
 	}
@@ -188,8 +188,8 @@ func TestLoopsWithoutASandbox(t *testing.T) {
 // manyRounds is the length of the loops whose log entries are counted.
 const manyRounds = 250
 
-// wantRoundsInTheLog checks whether the loop has needed over two log entries for each round. An ordinary
-// round needs at least one for each wave.
+// wantRoundsInTheLog checks whether the loop has needed over two log entries for each round. An
+// ordinary round needs at least one for each superstep.
 func (l *effectLoop) wantRoundsInTheLog(want bool) {
 	entries, rounds := int(l.logEntries()-l.firstEntry), l.model.plan.rounds
 	l.Logf("%d rounds have needed %d log entries", rounds, entries)

@@ -11,10 +11,10 @@ import (
 // This file generates plans for the loop of testdata/effects, and computes their results in plain Go.
 
 const (
-	effectMembers = 4
-	effectWaves   = 3                 // that can have effects; a fourth one only receives
-	lastMember    = effectMembers - 1 // only this member removes itself
-	importedRate  = 4711
+	effectMembers    = 4
+	effectSupersteps = 3                 // that can have effects; a fourth one only receives
+	lastMember       = effectMembers - 1 // only this member removes itself
+	importedRate     = 4711
 )
 
 // Each runner has the common effects, and its own ones.
@@ -40,9 +40,9 @@ func needsRetries(effect string) bool {
 }
 
 // place identifies a call of Act.
-type place struct{ round, wave, member int }
+type place struct{ round, superstep, member int }
 
-func (p place) String() string { return fmt.Sprintf("%d/%d/%d", p.round, p.wave, p.member) }
+func (p place) String() string { return fmt.Sprintf("%d/%d/%d", p.round, p.superstep, p.member) }
 
 // effectPlan has the effects of a loop. All members vote in its last round.
 type effectPlan struct {
@@ -94,16 +94,18 @@ func plainPlan(effect string, rounds int) effectPlan {
 
 // generatePlan returns a plan whose first effect meets rounds that are not stored yet. The other
 // effects follow in the same round or later, and one of them repeats the first.
-func generatePlan(r *rand.Rand, first string, wave int, choices []string) effectPlan {
+func generatePlan(r *rand.Rand, first string, superstep int, choices []string) effectPlan {
 	const others = 5
 	begin := 5 + r.IntN(3)
 	p := effectPlan{effects: map[place]string{}, rounds: begin + 2 + r.IntN(6)}
 	for member := range effectMembers {
-		p.effects[place{p.rounds, r.IntN(effectWaves), member}] = "last-vote"
+		p.effects[place{p.rounds, r.IntN(effectSupersteps), member}] = "last-vote"
 	}
 	member := r.IntN(effectMembers)
-	later := func(member int) place { return place{begin + r.IntN(p.rounds-begin+1), r.IntN(effectWaves), member} }
-	p.add(first, place{begin, wave, member})
+	later := func(member int) place {
+		return place{begin + r.IntN(p.rounds-begin+1), r.IntN(effectSupersteps), member}
+	}
+	p.add(first, place{begin, superstep, member})
 	p.add(first, later(member))
 	for range r.IntN(others) {
 		p.add(choices[r.IntN(len(choices))], later(r.IntN(effectMembers)))
@@ -111,8 +113,8 @@ func generatePlan(r *rand.Rand, first string, wave int, choices []string) effect
 	return p
 }
 
-// add moves an effect to a member and a wave that can have it. It leaves the effect out if the manual
-// would then permit several results.
+// add moves an effect to a member and a superstep that can have it. It leaves the effect out if the
+// manual would then permit several results.
 func (p effectPlan) add(effect string, at place) {
 	switch effect {
 	case "remove":
@@ -120,9 +122,9 @@ func (p effectPlan) add(effect string, at place) {
 	case "named-timer", "request", "declined": // a removal would race with the timer or the reply
 		at.member %= lastMember
 	case "wait": // later messages would overtake a waiting message
-		at.wave = 0
+		at.superstep = 0
 	case "panic-remove-task", "import-member": // these need a message
-		at.wave = max(at.wave, 1)
+		at.superstep = max(at.superstep, 1)
 	}
 	waker := place{at.round - 1, 0, at.member}
 	isTaken := p.effects[at] != "" || (effect == "wait" && p.effects[waker] != "")
@@ -149,7 +151,7 @@ func clash(a string, at place, b string, other place) bool {
 	case failsTheLoop(a) && b == "remove": // the test needs the namespace for the repair
 		return at.round == other.round || at.round == other.round+1
 	case a == "panic-remove-task": // the removed message would have led to the other effect
-		return at.round == other.round && other.wave > at.wave
+		return at.round == other.round && other.superstep > at.superstep
 	case needsRetries(a): // later tasks overtake a transaction that waits for its retry
 		return slices.Contains(importEffects, b)
 	}
@@ -179,7 +181,7 @@ type effectModel struct {
 type modelFailure struct {
 	place
 	effect string
-	hashes [effectMembers][]int // before the round, and after each call of the round until the wave has ended
+	hashes [effectMembers][]int // before the round, and after each call of the round until the superstep has ended
 }
 
 type modelMessage struct {
@@ -197,25 +199,25 @@ func runEffectModel(plan effectPlan) *effectModel {
 			m.act(place{round, 0, me}, round)
 			m.members[me].afterPart = m.members[me].hash
 		}
-		for wave := 1; wave <= effectWaves; wave++ {
-			m.endWave(round, wave-1)
-			m.deliver(round, wave)
+		for superstep := 1; superstep <= effectSupersteps; superstep++ {
+			m.endSuperstep(round, superstep-1)
+			m.deliver(round, superstep)
 		}
 	}
 	return m
 }
 
-// endWave records what the members can show after a failure in this wave.
-func (m *effectModel) endWave(round, wave int) {
+// endSuperstep records what the members can show after a failure in this superstep.
+func (m *effectModel) endSuperstep(round, superstep int) {
 	for me := range effectMembers {
-		at := place{round, wave, me}
+		at := place{round, superstep, me}
 		if effect := m.plan.effects[at]; failsTheLoop(effect) {
 			m.failures = append(m.failures, modelFailure{at, effect, m.seen})
 		}
 	}
 }
 
-func (m *effectModel) deliver(round, wave int) {
+func (m *effectModel) deliver(round, superstep int) {
 	messages := slices.Concat(m.sent[:]...)
 	clear(m.sent[:])
 	hasRemoved := false
@@ -223,7 +225,7 @@ func (m *effectModel) deliver(round, wave int) {
 		switch {
 		case hasRemoved && x.from == lastMember && x.to == lastMember:
 		case x.method == "Act":
-			at := place{round, wave, x.to}
+			at := place{round, superstep, x.to}
 			m.act(at, x.value)
 			hasRemoved = hasRemoved || m.plan.effects[at] == "remove"
 		case x.method == "Ask":
@@ -266,7 +268,7 @@ func (m *effectModel) act(at place, value int) {
 		m.calls = append(m.calls, at.String())
 	}
 	m.hear(me, value+me)
-	if at.wave < effectWaves-1 {
+	if at.superstep < effectSupersteps-1 {
 		m.send(me, next, "Act")
 	}
 	if other := m.members[me].hash % 8; other < effectMembers {

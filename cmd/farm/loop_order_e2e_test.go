@@ -14,9 +14,10 @@ import (
 	"farm/localfarm"
 )
 
-// Most rounds of a stretch run in the leader's memory. If they return to the log in the middle of a round, no
-// message may be lost, doubled or reordered. The loop of testdata/mix would show that in its hashes. In its
-// first 48 rounds, it causes that return in each of its four waves, and for each of its three reasons.
+// Most rounds of a stretch run in the leader's memory. If they return to the log in the middle of a
+// round, no message may be lost, doubled or reordered. The loop of testdata/mix would show that in
+// its hashes. In its first 48 rounds, it causes that return in each of its four supersteps, and for
+// each of its three reasons.
 
 const (
 	mixMembers = 5
@@ -32,7 +33,7 @@ type mixModel struct {
 	parts  [mixMembers][]int        // the hash of each member after each of its parts
 }
 
-type mixMessage struct{ to, value, wave int }
+type mixMessage struct{ to, value, superstep int }
 
 func runMixModel(seed, rounds int) *mixModel {
 	m := &mixModel{}
@@ -45,11 +46,11 @@ func runMixModel(seed, rounds int) *mixModel {
 			m.parts[me] = append(m.parts[me], m.hashes[me])
 		}
 		for range 4 {
-			wave := slices.Concat(m.sent[:]...)
+			superstep := slices.Concat(m.sent[:]...)
 			clear(m.sent[:])
-			for _, x := range wave {
+			for _, x := range superstep {
 				m.hear(x.to, x.value)
-				m.act(x.to, round, x.wave)
+				m.act(x.to, round, x.superstep)
 			}
 		}
 	}
@@ -58,24 +59,24 @@ func runMixModel(seed, rounds int) *mixModel {
 
 func (m *mixModel) hear(me, value int) { m.hashes[me] = (m.hashes[me]*48271 + value + 1) % 2147483647 }
 
-func (m *mixModel) act(me, round, wave int) {
+func (m *mixModel) act(me, round, superstep int) {
 	roll := func(sides int) int {
 		m.hear(me, 0)
 		return m.hashes[me] % sides
 	}
-	send := func(to, ballast, wave int) {
-		m.sent[me] = append(m.sent[me], mixMessage{to, m.hashes[me] + ballast, wave})
+	send := func(to, ballast, superstep int) {
+		m.sent[me] = append(m.sent[me], mixMessage{to, m.hashes[me] + ballast, superstep})
 	}
-	if wave == 4 {
+	if superstep == 4 {
 		return
 	}
 	if roll(8) == 0 {
-		m.output = append(m.output, fmt.Sprint(round, wave, me, m.hashes[me]))
+		m.output = append(m.output, fmt.Sprint(round, superstep, me, m.hashes[me]))
 	}
-	if round%4 == 0 && round/4%4 == wave && roll(2) == 0 {
+	if round%4 == 0 && round/4%4 == superstep && roll(2) == 0 {
 		switch member := roll(mixMembers); round / 16 % 3 {
 		case 0:
-			send(member, 0, wave+1)
+			send(member, 0, superstep+1)
 		case 1:
 			send(mixMembers, 0, 4)
 		case 2:
@@ -83,12 +84,12 @@ func (m *mixModel) act(me, round, wave int) {
 			send(member, 1200<<10, 4)
 		}
 	}
-	if wave == 3 {
+	if superstep == 3 {
 		return
 	}
-	send((me+1)%mixMembers, 0, wave+1)
+	send((me+1)%mixMembers, 0, superstep+1)
 	if roll(3) == 0 {
-		send(roll(mixMembers), 0, wave+1)
+		send(roll(mixMembers), 0, superstep+1)
 	}
 }
 
@@ -185,7 +186,7 @@ func TestMessagesKeepTheirOrderWhenRoundsReturnToTheLog(t *testing.T) {
 	}{
 		{"methods", func(l *mixLoop) { l.runsToItsVote(false) }},
 		{"cells", func(l *mixLoop) { l.runsToItsVote(true) }},
-		{"failure", (*mixLoop).failsInItsLastWave},
+		{"failure", (*mixLoop).failsInItsLastSuperstep},
 		{"files", (*mixLoop).writesFiles},
 		{"others", (*mixLoop).meetsOtherCommands},
 	} {
@@ -200,7 +201,7 @@ func TestMessagesKeepTheirOrderWhenRoundsReturnToTheLog(t *testing.T) {
 	}
 }
 
-// The parts of one round also take so long that their wave returns to the log while they run.
+// The parts of one round also take so long that their superstep returns to the log while they run.
 func (l *mixLoop) runsToItsVote(asCells bool) {
 	l.begin(asCells, mixRounds)
 	if asCells {
@@ -212,7 +213,7 @@ func (l *mixLoop) runsToItsVote(asCells bool) {
 }
 
 // The message fails in the round that the loop would store, and again after its retry.
-func (l *mixLoop) failsInItsLastWave() {
+func (l *mixLoop) failsInItsLastSuperstep() {
 	l.begin(true, 7)
 	l.want(0, "", "", "set", l.id+"3", "BadRound", "7")
 	said := runProcess(l.T, l.dir, "", l.command("1h", "--retries", "1")...)
@@ -226,8 +227,9 @@ func (l *mixLoop) failsInItsLastWave() {
 	l.wantModel()
 }
 
-// A file makes the loop store after its round. Most of these rounds also return to the log in one of their
-// waves. The first of them fails in its last wave, so its file must appear only after the repair.
+// A file makes the loop store after its round. Most of these rounds also return to the log in one
+// of their supersteps. The first of them fails in its last superstep, so its file must appear only
+// after the repair.
 func (l *mixLoop) writesFiles() {
 	l.begin(false, mixRounds)
 	l.code[1] = "Mix.Film"
@@ -255,7 +257,7 @@ func (l *mixLoop) writesFiles() {
 	l.wantNoLoss(l.id, "")
 }
 
-// Each command meets a sprint in a wave that chance decides.
+// Each command meets a sprint in a superstep that chance decides.
 func (l *mixLoop) meetsOtherCommands() {
 	l.begin(true, mixEndless)
 	for _, commands := range [][][]string{

@@ -7,8 +7,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk"
+	"farm/internal/work/superstep"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wave"
 )
 
 // attaching is like manual, and attaches arguments when the test lets it.
@@ -32,12 +32,12 @@ func inSprint(task string, draft uint64, place *api.StepPlace) *api.Instruction 
 	return i
 }
 
-func batchOf(b wave.Batch) *api.Instruction {
-	b.Place = wave.Place{Sprint: 1, Round: 1}
+func batchOf(b superstep.Batch) *api.Instruction {
+	b.Place = superstep.Place{Sprint: 1, Round: 1}
 	return &api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: slices.Concat(b.Encode()...)}}}
 }
 
-// The worker gets SIGTERM during a wave, and its last message needs chunks.
+// The worker gets SIGTERM during a superstep, and its last message needs chunks.
 func TestDrainReportsASprintWithLargeMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.DrainTimeout, c.CacheBytes = lease, 1<<20 })
@@ -47,7 +47,7 @@ func TestDrainReportsASprintWithLargeMessages(t *testing.T) {
 		group := opening.GetAssign().Step.Group
 		s.say(opening)
 		s.awaitReports("loop/o")
-		s.say(settle("loop/o"), batchOf(wave.Batch{Members: group}))
+		s.say(settle("loop/o"), batchOf(superstep.Batch{Members: group}))
 		const part = "loop/r1-0-1"
 		r.expect("start " + part + " as x")
 		r.cancel()
@@ -58,7 +58,7 @@ func TestDrainReportsASprintWithLargeMessages(t *testing.T) {
 		s.await("the answer", func(m *api.FromWorker) bool { return len(m.Pieces) == 1 })
 		r.wantRunning("nobody has reported its sprint")
 
-		s.say(batchOf(wave.Batch{Order: wave.End, Unheard: true}), inSprint("loop/r", 1, &api.StepPlace{ReportsSprint: 1}))
+		s.say(batchOf(superstep.Batch{Order: superstep.End, Unheard: true}), inSprint("loop/r", 1, &api.StepPlace{ReportsSprint: 1}))
 		r.expect("attach")
 		r.awaitStats("the lock and a slot", func(s Stats) bool { return s.Running == 1 })
 		close(e.proceed)

@@ -260,8 +260,8 @@ type Complete struct {
 	// Shortage is empty unless the worker has too little memory for the stretches of the task's loop. The
 	// text tells the user the size, the limit and the setting. A shortage needs feature level 11.
 	Shortage string
-	// Notes has the outcomes of a member's calls in the last wave of a sprint, see SprintEnd.Unheard. It needs
-	// feature level 11, unless it is empty.
+	// Notes has the outcomes of a member's calls in the last superstep of a sprint, see
+	// SprintEnd.Unheard. It needs feature level 11, unless it is empty.
 	Notes [][]byte
 	// Oversized means with DraftLost that the report of a sprint would not fit into the log. It needs feature level 11.
 	Oversized bool

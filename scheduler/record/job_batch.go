@@ -246,7 +246,8 @@ type Pace struct {
 // PacedVersion is the mark before the rest of the record of a job with a Pace.
 const PacedVersion = 39
 
-// A Pace forgets half of its past when it has exceeded all of these. One wave of long tasks thus counts as a whole.
+// A Pace forgets half of its past when it has exceeded all of these. One superstep of long tasks
+// thus counts as a whole.
 const (
 	paceTime     = 300 * Second
 	paceInputs   = 64

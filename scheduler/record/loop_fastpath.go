@@ -26,13 +26,13 @@ type Sprint struct {
 	Told   uint64 // accepted commands of the leader
 
 	// These fields are as in SprintEnd.
-	Wave    uint64
-	Unheard []string
+	Superstep uint64
+	Unheard   []string
 }
 
 func (p *Sprint) Append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(p.Phase)), p.Number), p.First)
-	b = wire.AppendUint(wire.AppendUint(b, p.Told), p.Wave)
+	b = wire.AppendUint(wire.AppendUint(b, p.Told), p.Superstep)
 	return AppendStrings(b, p.Unheard)
 }
 
@@ -95,19 +95,19 @@ type AdvanceSprint struct {
 	Lost string     // the cause for which the stretch is lost, or empty
 }
 
-// SprintNote is the outcome of a member's calls in one wave, as far as the journal keeps it.
+// SprintNote is the outcome of a member's calls in one superstep, as far as the journal keeps it.
 type SprintNote struct {
 	Round, Position uint64
 	IsPart          bool
 	Outcome         []byte
 }
 
-// SprintEnd describes the last wave of a sprint.
+// SprintEnd describes the last superstep of a sprint.
 type SprintEnd struct {
-	Wave    uint64   // 0 for the parts
-	Unheard []string // workers whose notes of this wave come with their reports, in Complete.Notes
-	Elapsed int64    // since the beginning of the round
-	IsFull  bool     // the messages of the wave exceed a limit of the leader or of a worker
+	Superstep uint64   // 0 for the parts
+	Unheard   []string // workers whose notes of this superstep come with their reports, in Complete.Notes
+	Elapsed   int64    // since the beginning of the round
+	IsFull    bool     // the messages of the superstep exceed a limit of the leader or of a worker
 }
 
 // AppendTo implements Command.
@@ -122,7 +122,7 @@ func (c *AdvanceSprint) AppendTo(b []byte) []byte {
 	}
 	b = wire.AppendBool(b, c.End != nil)
 	if e := c.End; e != nil {
-		b = AppendStrings(wire.AppendUint(b, e.Wave), e.Unheard)
+		b = AppendStrings(wire.AppendUint(b, e.Superstep), e.Unheard)
 		b = wire.AppendBool(wire.AppendInt(b, e.Elapsed), e.IsFull)
 	}
 	return b
@@ -134,7 +134,7 @@ func readAdvanceSprint(r *wire.Reader) *AdvanceSprint {
 		c.Notes = append(c.Notes, SprintNote{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
 	}
 	if r.Bool() {
-		c.End = &SprintEnd{Wave: r.Uint(), Unheard: ReadStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}
+		c.End = &SprintEnd{Superstep: r.Uint(), Unheard: ReadStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}
 	}
 	return c
 }

@@ -156,7 +156,7 @@ type Draft struct {
 
 	// A task that opens or reports a sprint runs no code. These fields have the number of the sprint.
 	OpensSprint, ReportsSprint uint64
-	LastWave                   uint64 // of the reported sprint
+	LastSuperstep              uint64 // of the reported sprint
 	Unheard                    bool   // the task's worker is in SprintEnd.Unheard
 
 	// If GuestSlots is not 0, a task outside a stretch starts only while fewer tasks outside loops run. It also

@@ -104,7 +104,7 @@ func (o *TaskOptions) Footprint() int {
 	if x := o.Tie; x != nil {
 		n += partMemory + TextMemory(x.Timer, x.Request, x.Reply, x.Sender)
 	}
-	if o.Step != nil { // the other figures leave room for o.sending, and a wave that has fitted must still fit
+	if o.Step != nil { // the other figures leave room for o.sending, and a superstep that has fitted must still fit
 		n += partMemory + TextMemory(o.Step.ID)
 	}
 	if f := o.Remarks.Get().ledger; f != nil {

@@ -64,15 +64,15 @@ const (
 
 // StepLink makes a task a part or a message of a step. The step of a live task is always open.
 type StepLink struct {
-	ID     string
-	Serial uint64
-	Wave   uint64 // 0 for a part, and one more than its sender's for a message
-	Sender uint64 // position of the group's last namespace on its way; the own position of a part
-	Sent   uint64 // Counters.Order when it joined the step; unlike the task's Order, it never changes
-	Rank   uint64 // its first Order in a line, which follows the order of its wave; 0 for a part
-	Parent uint64 // the rank of the task that has sent it
-	Phase  linkPhase
-	InLoop bool
+	ID        string
+	Serial    uint64
+	Superstep uint64 // 0 for a part, and one more than its sender's for a message
+	Sender    uint64 // position of the group's last namespace on its way; the own position of a part
+	Sent      uint64 // Counters.Order when it joined the step; unlike the task's Order, it never changes
+	Rank      uint64 // its first Order in a line, which follows the order of its superstep; 0 for a part
+	Parent    uint64 // the rank of the task that has sent it
+	Phase     linkPhase
+	InLoop    bool
 
 	createdFiles bool // see MarkCreatedFiles
 
@@ -92,7 +92,7 @@ const (
 
 func (k *StepLink) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendString(b, k.ID), k.Serial)
-	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, k.Wave), k.Sender), k.Sent)
+	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, k.Superstep), k.Sender), k.Sent)
 	b = wire.AppendUint(wire.AppendUint(b, k.Rank), k.Parent)
 	b = wire.AppendBool(append(b, byte(k.Phase)), k.InLoop)
 	if k.createdFiles { // only from level 12 on
@@ -102,7 +102,7 @@ func (k *StepLink) append(b []byte) []byte {
 }
 
 func readStepLink(r *wire.Reader) *StepLink {
-	k := &StepLink{ID: r.String(), Serial: r.Uint(), Wave: r.Uint(), Sender: r.Uint(), Sent: r.Uint(),
+	k := &StepLink{ID: r.String(), Serial: r.Uint(), Superstep: r.Uint(), Sender: r.Uint(), Sent: r.Uint(),
 		Rank: r.Uint(), Parent: r.Uint(), Phase: linkPhase(r.Byte()), InLoop: r.Bool()}
 	k.createdFiles = len(r.Rest()) > 0 && r.Bool()
 	return k
@@ -116,7 +116,7 @@ func (t *Task) Link() *StepLink {
 	return t.Options.Step
 }
 
-func (t *Task) IsPart() bool                 { return t.Link() != nil && t.Link().Wave == 0 }
+func (t *Task) IsPart() bool                 { return t.Link() != nil && t.Link().Superstep == 0 }
 func (t *Task) IsWithheld() bool             { return t.Link() != nil && t.Link().Phase == Withheld }
 func (t *Task) IsVoid() bool                 { return t.Link() != nil && t.Link().Void }
 func (t *Task) IsOfOtherStep(id string) bool { return t.Link() != nil && t.Link().ID != id }
@@ -158,7 +158,7 @@ func AddToCount[K comparable](counts map[K]int, key K, by int) {
 // A chosen ID must stay taken.
 func (t *Task) IsSpentMessage() bool {
 	k := t.Link()
-	if k == nil || !k.InLoop || k.Wave == 0 || t.hasFailedInStep() {
+	if k == nil || !k.InLoop || k.Superstep == 0 || t.hasFailedInStep() {
 		return false
 	}
 	return t.Job == "" && strings.Contains(t.ID, "/") && t.Timing().Keep <= MinKeep
@@ -415,10 +415,10 @@ type SprintInfo struct {
 	Last  uint64
 	Until int64
 
-	Stops         bool // a user has stopped the loop, and waits for the end of the round
-	EndsWithRound bool
-	EndsWithWave  bool   // the farm would refuse or hold back the next calls
-	Lost          string // the cause for which the stretch is lost, or empty
+	Stops             bool // a user has stopped the loop, and waits for the end of the round
+	EndsWithRound     bool
+	EndsWithSuperstep bool   // the farm would refuse or hold back the next calls
+	Lost              string // the cause for which the stretch is lost, or empty
 }
 
 // IsCutOff reports whether the cut of its round must cancel a live task. The withheld messages

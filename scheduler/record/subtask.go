@@ -224,12 +224,12 @@ func (t *Task) StartsInOrder() bool {
 //   - stays is true. An undo of the loop does not restore the bank, so it must keep "credit".
 //   - requires has the licence, so "credit" still asks for it after a resumption with other resources.
 type Sending struct {
-	From     string        // namespace of the sender; empty if there is none
-	Requires *Requirements // as the sender has stated them, without those of a loop or a resumption
-	Stays    bool          // an undo of the step does not take back all changes of the sender
-	OfLoop   bool          // a loop decides its order
-	InWave   bool          // with OfLoop: it has not been in a line yet
-	Place    uint64        // among the latecomers, on the scale of Counters.Order; 0 if it is none
+	From        string        // namespace of the sender; empty if there is none
+	Requires    *Requirements // as the sender has stated them, without those of a loop or a resumption
+	Stays       bool          // an undo of the step does not take back all changes of the sender
+	OfLoop      bool          // a loop decides its order
+	InSuperstep bool          // with OfLoop: it has not been in a line yet
+	Place       uint64        // among the latecomers, on the scale of Counters.Order; 0 if it is none
 }
 
 var noSending Sending // never changed
@@ -254,7 +254,7 @@ func (t *Task) Route() Route {
 
 func (x *Sending) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendString(b, x.From), x.Place)
-	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.Stays), x.OfLoop), x.InWave)
+	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.Stays), x.OfLoop), x.InSuperstep)
 	if x.Requires != nil {
 		b = x.Requires.append(b)
 	}
@@ -262,7 +262,7 @@ func (x *Sending) append(b []byte) []byte {
 }
 
 func readSending(r *wire.Reader) *Sending {
-	x := &Sending{From: r.String(), Place: r.Uint(), Stays: r.Bool(), OfLoop: r.Bool(), InWave: r.Bool()}
+	x := &Sending{From: r.String(), Place: r.Uint(), Stays: r.Bool(), OfLoop: r.Bool(), InSuperstep: r.Bool()}
 	if len(r.Rest()) > 0 {
 		x.Requires = readRequirements(r)
 	}
@@ -273,6 +273,6 @@ func readSending(r *wire.Reader) *Sending {
 func (t *Task) RecordSending(from string, stays bool, level uint64) {
 	if level >= since.OrderedMessages {
 		inLoop := t.Link().InLoop
-		t.Options.Sending = &Sending{From: from, Requires: t.Options.Requires, Stays: stays, OfLoop: inLoop, InWave: inLoop}
+		t.Options.Sending = &Sending{From: from, Requires: t.Options.Requires, Stays: stays, OfLoop: inLoop, InSuperstep: inLoop}
 	}
 }

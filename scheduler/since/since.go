@@ -341,8 +341,9 @@ const (
 	KeptMessages = 10
 	// KeptResources is the level from which a resumed message keeps its own resources. See scheduler/step_open.go.
 	KeptResources = 10
-	// SkippedWaves is the level from which a loop passes waves that have no task. See scheduler/loop.go.
-	SkippedWaves = 10
+	// SkippedSupersteps is the level from which a loop passes supersteps that have no task. See
+	// scheduler/loop.go.
+	SkippedSupersteps = 10
 	// AdmittedValues is the level from which all files that a schedule holds must keep the limits of
 	// files, also those that a deployment replaces. See blobs/blob.go.
 	AdmittedValues = 10
@@ -447,8 +448,9 @@ const (
 	// LentToMessages is the level from which the messages of a plain step get its arguments, and from which steps
 	// and loops keep the files of their messages. See loops/step.go.
 	LentToMessages = 12
-	// CountedWaves is the level from which the withheld messages of loops count for the limit of their receiver. See roomInWave.
-	CountedWaves = 12
+	// CountedSupersteps is the level from which the withheld messages of loops count for the limit
+	// of their receiver. See roomInSuperstep.
+	CountedSupersteps = 12
 	// CutRounds is the level from which a stopping loop gives up a round that cannot end. See loops/loop.go.
 	CutRounds = 12
 	// SteeredLoops is the level from which other work sees and changes the group of a running loop only

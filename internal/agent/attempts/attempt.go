@@ -7,7 +7,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 // Key identifies an attempt.
@@ -53,14 +53,15 @@ type Attempt struct {
 	NeedsStores bool // its code can wait, import namespaces or save checkpoints that must last, see MustCheckCode
 	HoldsUnits  bool // it is a read that has booked a counted resource; the agent sets this
 
-	// InSprint means that the tracker has created the attempt for one wave, and that the leader does not know it. Nobody
-	// can watch its output. Its messages keep their arguments, however large, because most never enter a report.
+	// InSprint means that the tracker has created the attempt for one superstep, and that the
+	// leader does not know it. Nobody can watch its output. Its messages keep their arguments,
+	// however large, because most never enter a report.
 	InSprint bool
 	// Further has the letters that follow Work in a sprint. The executor may deliver some of them together
 	// with Work, in one exchange with its process. It takes them in order, and sets FurtherBegun to the
 	// number that it has begun. It stops at a failure, so only the last of these letters can have failed.
 	// Each letter gets the whole timeout, and its own limits.
-	Further      []wave.Letter
+	Further      []superstep.Letter
 	FurtherBegun int
 	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
 

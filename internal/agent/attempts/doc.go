@@ -32,9 +32,10 @@
 //
 // # Sprints
 //
-// In a sprint, the rounds of a stretch run without tasks. The tracker creates an attempt for each member and
-// wave, passes their messages on, and answers the leader once for each wave (sprint.go). An executor runs
-// these attempts like any others in a stretch, see [Attempt.InSprint].
+// In a sprint, the rounds of a stretch run without tasks. The tracker creates an attempt for each
+// member and superstep, passes their messages on, and answers the leader once for each superstep
+// (sprint.go). An executor runs these attempts like any others in a stretch, see
+// [Attempt.InSprint].
 //
 // # Reads
 //

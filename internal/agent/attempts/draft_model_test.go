@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 // The model has one namespace with one item, the log. Each attempt appends a word that no other
@@ -58,8 +58,8 @@ func (m *draftModel) ReportSoon(c *api.Complete)      { m.Report(c) }
 func (m *draftModel) Report(c *api.Complete) {
 	m.toLeader = append(m.toLeader, func() { m.complete(c) })
 }
-func (m *draftModel) Answer(wave.Encoding) {}
-func (m *draftModel) Forgot(string)        { m.toLeader = append(m.toLeader, func() { m.known = 0 }) }
+func (m *draftModel) Answer(superstep.Encoding) {}
+func (m *draftModel) Forgot(string)             { m.toLeader = append(m.toLeader, func() { m.known = 0 }) }
 func (m *draftModel) Return(r *api.AttemptRef) {
 	m.toLeader = append(m.toLeader, func() {
 		if i := m.indexOf(r.Task); i >= 0 {

@@ -6,63 +6,64 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
-// In a sprint, the rounds of a stretch run without tasks (see package wave). The tracker then creates
-// the attempts itself, and these are called calls. They take slots, processes and drafts like all other
-// attempts, but the leader never hears of them. Their reports stay here.
+// In a sprint, the rounds of a stretch run without tasks (see package superstep). The tracker then
+// creates the attempts itself, and these are called calls. They take slots, processes and drafts
+// like all other attempts, but the leader never hears of them. Their reports stay here.
 //
-// A draft counts its tasks, so that the leader can detect outdated variables. It does not count calls,
-// because the leader does not know them. Instead, the task that reports a sprint must directly follow the
-// task that has opened it. Any task between them loses the draft, and so does a missing or repeated wave.
+// A draft counts its tasks, so that the leader can detect outdated variables. It does not count
+// calls, because the leader does not know them. Instead, the task that reports a sprint must
+// directly follow the task that has opened it. Any task between them loses the draft, and so does a
+// missing or repeated superstep.
 //
-//	sprint.go        joining, leaving and losing a sprint
-//	sprintwave.go    the leader's batches, and the answers
-//	sprintcall.go    the calls of a member
-//	sprintletter.go  which messages can pass outside the log
-//	sprintflood.go   the limits on the letters of a wave
-//	sprintfiles.go   the files of letters
-//	sprintnote.go    output and values for the journal
-//	sprintreport.go  the task that brings the last round back into the log
+//	sprint.go            joining, leaving and losing a sprint
+//	sprint_superstep.go  the leader's batches, and the answers
+//	sprintcall.go        the calls of a member
+//	sprintletter.go      which messages can pass outside the log
+//	sprintflood.go       the limits on the letters of a superstep
+//	sprintfiles.go       the files of letters
+//	sprintnote.go        output and values for the journal
+//	sprintreport.go      the task that brings the last round back into the log
 
 // sprints is the part of a Tracker that runs sprints.
 type sprints struct {
 	byNumber map[uint64]*sprint
-	calls    int         // waiting and running ones; Tracker.attempts lacks them
-	stream   uint64      // counts the streams
-	pieces   wave.Joiner // of the present stream
+	calls    int              // waiting and running ones; Tracker.attempts lacks them
+	stream   uint64           // counts the streams
+	pieces   superstep.Joiner // of the present stream
 }
 
 // sprint is the share of this worker in a sprint. It exists for as long as it has a member.
 type sprint struct {
 	number  uint64
-	members []*member // from the first wave on, in the order of their positions
+	members []*member // from the first superstep on, in the order of their positions
 
-	// The first wave sets these fields.
+	// The first superstep sets these fields.
 	byPosition []*member // has nil for the members on other workers
 	positions  map[string]int
 
-	at     wave.Place // of the last wave on this worker
-	room   uint64     // as in its batch
-	stream uint64     // on which that batch has arrived
+	at     superstep.Place // of the last superstep on this worker
+	room   uint64          // as in its batch
+	stream uint64          // on which that batch has arrived
 
-	busy      int       // members that have a call
-	delivered uint64    // letters of the wave
-	exit      wave.Exit // the greatest one so far
-	ended     bool      // the leader has sent wave.End
-	unheard   bool      // the leader lacks the notes of the last wave
+	busy      int            // members that have a call
+	delivered uint64         // letters of the superstep
+	exit      superstep.Exit // the greatest one so far
+	ended     bool           // the leader has sent superstep.End
+	unheard   bool           // the leader lacks the notes of the last superstep
 
-	// These fields describe the letters that the wave has sent to members on this worker.
+	// These fields describe the letters that the superstep has sent to members on this worker.
 	local      uint64 // their number
 	localBytes int
-	lastLocal  wave.Letter
+	lastLocal  superstep.Letter
 
-	sent sentCounts // by the members on this worker, in the last wave
+	sent sentCounts // by the members on this worker, in the last superstep
 
 	// These lists are empty between two uses. They only save allocations.
-	outgoing []wave.Letter   // for answerIfDone
-	senders  [][]wave.Letter // for deliver
+	outgoing []superstep.Letter   // for answerIfDone
+	senders  [][]superstep.Letter // for deliver
 }
 
 // hasBegun reports whether a call may have changed a draft.
@@ -75,7 +76,7 @@ type member struct {
 	position int
 	patterns
 
-	call     *Attempt // nil between two waves
+	call     *Attempt // nil between two supersteps
 	reporter *Attempt // the reporting task, if it has arrived during a call
 	usage    api.Usage
 
@@ -85,11 +86,11 @@ type member struct {
 	failed bool
 	voted  bool
 
-	// These fields describe the last wave.
-	inbox   []wave.Letter
-	begun   int           // letters of the inbox that earlier calls have delivered
-	sent    []*api.Submit // all subtasks
-	letters []wave.Letter // the same subtasks, as far as they are letters
+	// These fields describe the last superstep.
+	inbox   []superstep.Letter
+	begun   int                // letters of the inbox that earlier calls have delivered
+	sent    []*api.Submit      // all subtasks
+	letters []superstep.Letter // the same subtasks, as far as they are letters
 	notes   notes
 }
 
@@ -136,7 +137,7 @@ func (a *Attempt) keepKeeper(r *Report) {
 }
 
 // gather finds the members that the first batch names, and reports whether all are here.
-func (t *Tracker) gather(s *sprint, b *wave.Batch) bool {
+func (t *Tracker) gather(s *sprint, b *superstep.Batch) bool {
 	place := s.members[0].part.Step
 	named, byPosition := make([]*member, 0, len(s.members)), make([]*member, len(place.Group))
 	for _, name := range b.Members {
@@ -177,7 +178,8 @@ func (t *Tracker) meetSprint(m *member) {
 	t.leaveSprint(m) // the loop has done without the sprint
 }
 
-// loseMember gives up the draft of a member. While waves run, the other members depend on its letters.
+// loseMember gives up the draft of a member. While supersteps run, the other members depend on its
+// letters.
 func (t *Tracker) loseMember(m *member, cause string) {
 	if s := m.sprint; s.hasBegun() && !s.ended {
 		t.loseSprint(s, cause)
@@ -189,7 +191,7 @@ func (t *Tracker) loseMember(m *member, cause string) {
 // loseSprint gives up all drafts of a sprint, and tells the leader.
 func (t *Tracker) loseSprint(s *sprint, cause string) {
 	t.dropSprint(s, cause)
-	t.answer(s, &wave.Answer{Place: wave.Place{Sprint: s.number}, Lost: cause})
+	t.answer(s, &superstep.Answer{Place: superstep.Place{Sprint: s.number}, Lost: cause})
 }
 
 func (t *Tracker) dropSprint(s *sprint, cause string) {

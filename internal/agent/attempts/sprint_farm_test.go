@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 // sprintWorker is a tracker with its outbox. Its helpers play the leader, for a loop with the stretch 7.
@@ -24,7 +24,7 @@ type sprintWorker struct {
 	tasks    map[int]uint64 // of each draft
 	order    uint64
 	reports  map[string]*api.Complete // by task
-	answers  []*wave.Answer
+	answers  []*superstep.Answer
 	assigned map[string]bool
 }
 
@@ -55,8 +55,8 @@ func (o sprintOutbox) Report(c *api.Complete) {
 func (o sprintOutbox) ReportSoon(c *api.Complete)          { o.Report(c) }
 func (o sprintOutbox) Checkpoint(q *api.CheckpointRequest) { o.check(q.Task) }
 
-func (o sprintOutbox) Answer(encoded wave.Encoding) {
-	a, err := wave.DecodeAnswer(slices.Concat(encoded...))
+func (o sprintOutbox) Answer(encoded superstep.Encoding) {
+	a, err := superstep.DecodeAnswer(slices.Concat(encoded...))
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -127,12 +127,12 @@ func (w *sprintWorker) open(round uint64) {
 	w.outbox = nil
 }
 
-func (w *sprintWorker) batch(order wave.Order, round, number uint64, letters ...wave.Letter) *wave.Batch {
-	return &wave.Batch{Place: wave.Place{Sprint: w.sprint, Round: round, Wave: number}, Order: order, Room: 1 << 20, Letters: letters}
+func (w *sprintWorker) batch(order superstep.Order, round, number uint64, letters ...superstep.Letter) *superstep.Batch {
+	return &superstep.Batch{Place: superstep.Place{Sprint: w.sprint, Round: round, Superstep: number}, Order: order, Room: 1 << 20, Letters: letters}
 }
 
-func (w *sprintWorker) firstBatch(round uint64) *wave.Batch {
-	b := w.batch(wave.Run, round, 0)
+func (w *sprintWorker) firstBatch(round uint64) *superstep.Batch {
+	b := w.batch(superstep.Run, round, 0)
 	for _, position := range w.members {
 		b.Members = append(b.Members, w.group[position])
 	}
@@ -144,7 +144,7 @@ func pieceOf(data []byte, rest uint64) *api.Instruction {
 }
 
 // tell sends a batch in two pieces.
-func (w *sprintWorker) tell(b *wave.Batch) {
+func (w *sprintWorker) tell(b *superstep.Batch) {
 	w.t.Helper()
 	encoded := slices.Concat(b.Encode()...)
 	w.handle(pieceOf(encoded[:3], uint64(len(encoded)-3)))
@@ -152,7 +152,7 @@ func (w *sprintWorker) tell(b *wave.Batch) {
 }
 
 func (w *sprintWorker) end(round, number uint64, unheard bool) {
-	b := w.batch(wave.End, round, number)
+	b := w.batch(superstep.End, round, number)
 	b.Unheard = unheard
 	w.tell(b)
 }
@@ -169,7 +169,7 @@ func (w *sprintWorker) reportOf(position int, round uint64) *api.Complete {
 	return w.take(task)
 }
 
-func (w *sprintWorker) takeAnswer() *wave.Answer {
+func (w *sprintWorker) takeAnswer() *superstep.Answer {
 	w.t.Helper()
 	if len(w.answers) != 1 {
 		w.t.Fatalf("the worker has sent %d answers", len(w.answers))

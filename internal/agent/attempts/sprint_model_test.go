@@ -11,19 +11,20 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
-// This file runs generated loops on several trackers, and ends a sprint in each of their waves, for each reason.
-// The state of a member is a hash of all its messages in their order, and decides what the member sends. So one
-// lost, doubled or misplaced letter changes the result. A plain loop without trackers computes the right one.
+// This file runs generated loops on several trackers, and ends a sprint in each of their
+// supersteps, for each reason. The state of a member is a hash of all its messages in their order,
+// and decides what the member sends. So one lost, doubled or misplaced letter changes the result. A
+// plain loop without trackers computes the right one.
 
 const (
-	modelRounds = 3
-	modelWaves  = 4 // messages of the last one send nothing
+	modelRounds     = 3
+	modelSupersteps = 4 // messages of the last one send nothing
 )
 
-// modelMessage has the wave in which it arrives, and a number that no other message has.
+// modelMessage has the superstep in which it arrives, and a number that no other message has.
 type modelMessage struct {
 	to       int
 	argument []byte
@@ -39,7 +40,7 @@ func modelCall(state, round uint64, position, size int, argument []byte) (next u
 		number = argument[0]
 	}
 	count, isBroadcast := random.IntN(4), random.IntN(3) == 0
-	for i := 0; i < count && number+1 < modelWaves; i++ {
+	for i := 0; i < count && number+1 < modelSupersteps; i++ {
 		m := modelMessage{random.IntN(size), binary.AppendUvarint([]byte{number + 1}, random.Uint64())}
 		if isBroadcast && i > 0 {
 			m.argument = sent[0].argument
@@ -63,8 +64,8 @@ func newModelResult(size int) modelResult {
 	return modelResult{states: make([]uint64, size), output: make([]string, size), votes: map[[2]int]bool{}}
 }
 
-// runPlainly returns the right result, and all waves.
-func runPlainly(seed uint64, size int) (r modelResult, waves []wave.Place) {
+// runPlainly returns the right result, and all supersteps.
+func runPlainly(seed uint64, size int) (r modelResult, supersteps []superstep.Place) {
 	r = newModelResult(size)
 	for position := range size {
 		r.states[position] = seed
@@ -75,7 +76,7 @@ func runPlainly(seed uint64, size int) (r modelResult, waves []wave.Place) {
 			due = append(due, modelMessage{to: position})
 		}
 		for number := uint64(0); len(due) > 0; number++ {
-			waves = append(waves, wave.Place{Round: round, Wave: number})
+			supersteps = append(supersteps, superstep.Place{Round: round, Superstep: number})
 			bySender := make([][]modelMessage, size)
 			for _, m := range due {
 				state, sent, output, votes := modelCall(r.states[m.to], round, m.to, size, m.argument)
@@ -88,7 +89,7 @@ func runPlainly(seed uint64, size int) (r modelResult, waves []wave.Place) {
 			due = slices.Concat(bySender...)
 		}
 	}
-	return r, waves
+	return r, supersteps
 }
 
 // endReason is a way in which a sprint ends.
@@ -116,9 +117,9 @@ type modelFarm struct {
 	workers []*sprintWorker
 	holders []*sprintWorker // by position
 
-	endsAt wave.Place
+	endsAt superstep.Place
 	reason endReason
-	at     wave.Place
+	at     superstep.Place
 
 	running map[*Attempt]*sprintWorker
 	started []*Attempt
@@ -232,39 +233,40 @@ func (f *modelFarm) checkID(task string) {
 	f.ids[task] = true
 }
 
-// runSprint runs waves from the beginning of a round, and returns the reporting tasks by position.
+// runSprint runs supersteps from the beginning of a round, and returns the reporting tasks by
+// position.
 func (f *modelFarm) runSprint(round uint64) []string {
-	batches := map[*sprintWorker]*wave.Batch{}
+	batches := map[*sprintWorker]*superstep.Batch{}
 	f.votes = map[*sprintWorker]uint64{}
 	for _, w := range f.workers {
 		w.open(round)
 		batches[w] = w.firstBatch(round)
 	}
-	for f.at = (wave.Place{Round: round}); ; {
-		isHeard := f.runWave(batches)
+	for f.at = (superstep.Place{Round: round}); ; {
+		isHeard := f.runSuperstep(batches)
 		if !isHeard {
 			return f.endSprint(batches)
 		}
 		next, unheard, exit := f.takeAnswers(batches)
-		isLastRound := f.at.Round == modelRounds || exit == wave.AfterRound
+		isLastRound := f.at.Round == modelRounds || exit == superstep.AfterRound
 		switch {
-		case exit.EndsWave(), f.at == f.endsAt && f.reason == byLeader, len(next) == 0 && isLastRound:
+		case exit.EndsSuperstep(), f.at == f.endsAt && f.reason == byLeader, len(next) == 0 && isLastRound:
 			return f.endSprint(unheard)
 		case len(next) > 0:
-			f.at.Wave++
+			f.at.Superstep++
 		default:
 			f.checkVotes()
-			f.at = wave.Place{Round: f.at.Round + 1}
+			f.at = superstep.Place{Round: f.at.Round + 1}
 			for _, w := range f.workers {
-				next[w] = w.batch(wave.Run, f.at.Round, 0)
+				next[w] = w.batch(superstep.Run, f.at.Round, 0)
 			}
 		}
 		batches = next
 	}
 }
 
-// runWave sends the batches, and reports whether the leader takes the answers.
-func (f *modelFarm) runWave(batches map[*sprintWorker]*wave.Batch) bool {
+// runSuperstep sends the batches, and reports whether the leader takes the answers.
+func (f *modelFarm) runSuperstep(batches map[*sprintWorker]*superstep.Batch) bool {
 	var reason endReason
 	if f.at == f.endsAt {
 		reason = f.reason
@@ -288,7 +290,7 @@ func (f *modelFarm) runWave(batches map[*sprintWorker]*wave.Batch) bool {
 			w.handle(pieceOf([]byte("half"), 4))
 			w.reconnect()
 			if b := batches[w]; b != nil {
-				b.Order = wave.Repeat
+				b.Order = superstep.Repeat
 				w.tell(b)
 			}
 		}
@@ -299,12 +301,13 @@ func (f *modelFarm) runWave(batches map[*sprintWorker]*wave.Batch) bool {
 	}
 }
 
-// takeAnswers returns the batches of the next wave in the round, and those whose answers were of no use.
-func (f *modelFarm) takeAnswers(batches map[*sprintWorker]*wave.Batch) (next, unheard map[*sprintWorker]*wave.Batch, exit wave.Exit) {
-	next, unheard = map[*sprintWorker]*wave.Batch{}, map[*sprintWorker]*wave.Batch{}
-	batchFor := func(w *sprintWorker) *wave.Batch {
+// takeAnswers returns the batches of the next superstep in the round, and those whose answers were
+// of no use.
+func (f *modelFarm) takeAnswers(batches map[*sprintWorker]*superstep.Batch) (next, unheard map[*sprintWorker]*superstep.Batch, exit superstep.Exit) {
+	next, unheard = map[*sprintWorker]*superstep.Batch{}, map[*sprintWorker]*superstep.Batch{}
+	batchFor := func(w *sprintWorker) *superstep.Batch {
 		if next[w] == nil {
-			next[w] = w.batch(wave.Run, f.at.Round, f.at.Wave+1)
+			next[w] = w.batch(superstep.Run, f.at.Round, f.at.Superstep+1)
 		}
 		return next[w]
 	}
@@ -317,7 +320,7 @@ func (f *modelFarm) takeAnswers(batches map[*sprintWorker]*wave.Batch) (next, un
 		if a.Lost != "" || a.Place != batches[w].Place {
 			f.t.Fatalf("the answer to %+v is %+v", f.at, a)
 		}
-		if a.Exit.EndsWave() {
+		if a.Exit.EndsSuperstep() {
 			unheard[w] = batches[w]
 		}
 		exit, f.votes[w] = max(exit, a.Exit), a.Votes
@@ -350,10 +353,10 @@ func (f *modelFarm) checkVotes() {
 	}
 }
 
-func (f *modelFarm) endSprint(unheard map[*sprintWorker]*wave.Batch) (tasks []string) {
+func (f *modelFarm) endSprint(unheard map[*sprintWorker]*superstep.Batch) (tasks []string) {
 	for _, w := range f.workers {
 		for range 1 + f.random.IntN(2) {
-			w.end(f.at.Round, f.at.Wave, unheard[w] != nil)
+			w.end(f.at.Round, f.at.Superstep, unheard[w] != nil)
 		}
 	}
 	for position, w := range f.holders {
@@ -405,7 +408,7 @@ func (f *modelFarm) run() bool {
 		hasFailed := false
 		for position, task := range f.runSprint(round) {
 			switch c := f.accept(position, task); {
-			case c.Ending == api.Ending_FAILURE && strings.HasPrefix(c.Outcome.Error.Message, "message get from c") == (f.at.Wave > 0):
+			case c.Ending == api.Ending_FAILURE && strings.HasPrefix(c.Outcome.Error.Message, "message get from c") == (f.at.Superstep > 0):
 				hasFailed = true
 			case c.Ending != api.Ending_SUCCESS || c.Draft != f.holders[position].tasks[position]-1:
 				f.t.Fatalf("position %d reports %v", position, c)
@@ -429,8 +432,8 @@ func (f *modelFarm) run() bool {
 func TestSprintsEqualThePlainLoop(t *testing.T) {
 	for seed := range uint64(14) {
 		size := 1 + int(seed%7)
-		want, waves := runPlainly(seed, size)
-		for _, at := range waves {
+		want, supersteps := runPlainly(seed, size)
+		for _, at := range supersteps {
 			for _, reason := range endReasons {
 				f := newModelFarm(t, seed, size)
 				f.endsAt, f.reason, f.want = at, reason, want

@@ -14,8 +14,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk"
+	"farm/internal/work/superstep"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wave"
 )
 
 // callRun is a running call.
@@ -56,7 +56,7 @@ func (w *sprintWorker) endCall(x *callRun, edit func(*Report)) {
 }
 
 // runParts lets both parts succeed, and returns the answer. edit changes the report of c0.
-func (w *sprintWorker) runParts(edit func(*Report)) *wave.Answer {
+func (w *sprintWorker) runParts(edit func(*Report)) *superstep.Answer {
 	w.t.Helper()
 	w.endCall(w.startCall(), edit)
 	w.endCall(w.startCall(), nil)
@@ -69,7 +69,9 @@ func failing(r *Report) {
 	r.Ending, r.Cause, r.Outcome.Error = api.Ending_PERMANENT, "panic: no", &api.TaskError{Kind: "panic", Message: "no"}
 }
 
-func letterTo(to int, call string) wave.Letter { return wave.Letter{From: 2, To: to, Call: call} }
+func letterTo(to int, call string) superstep.Letter {
+	return superstep.Letter{From: 2, To: to, Call: call}
+}
 
 // wantLost checks that no member can report the sprint, and that nothing is left of it.
 func (w *sprintWorker) wantLost(round uint64) {
@@ -84,34 +86,34 @@ func (w *sprintWorker) wantLost(round uint64) {
 	}
 }
 
-func TestWavesOutOfTurnLoseTheSprint(t *testing.T) {
+func TestSuperstepsOutOfTurnLoseTheSprint(t *testing.T) {
 	toNeighbour := sending(messageTo("c1"))
 	withFiles := func(r *Report) { r.Files = io.NewSectionReader(strings.NewReader("x"), 0, 1) }
 	for name, c := range map[string]struct {
 		edit          func(*Report)
 		round, number uint64
-		letters       []wave.Letter
+		letters       []superstep.Letter
 		members       []string
 	}{
 		"the same wave":           {round: 5},
 		"a skipped round":         {round: 7},
 		"no parts":                {round: 6, number: 1},
 		"members again":           {round: 6, members: []string{"c0", "c1"}},
-		"letters with the parts":  {round: 6, letters: []wave.Letter{letterTo(0, "f")}},
+		"letters with the parts":  {round: 6, letters: []superstep.Letter{letterTo(0, "f")}},
 		"a round before letters":  {edit: toNeighbour, round: 6},
 		"a wave before letters":   {edit: toNeighbour, round: 5, number: 2},
 		"a round after files":     {edit: withFiles, round: 6},
 		"a wave after a failure":  {edit: failing, round: 5, number: 1},
 		"a wave after a stranger": {edit: sending(messageTo("other")), round: 5, number: 1},
-		"a foreign receiver":      {round: 5, number: 1, letters: []wave.Letter{letterTo(2, "f")}},
-		"no receiver":             {round: 5, number: 1, letters: []wave.Letter{letterTo(-1, "f")}},
-		"no sender":               {round: 5, number: 1, letters: []wave.Letter{{From: 3}}},
-		"an own sender":           {round: 5, number: 1, letters: []wave.Letter{{From: 1}}},
+		"a foreign receiver":      {round: 5, number: 1, letters: []superstep.Letter{letterTo(2, "f")}},
+		"no receiver":             {round: 5, number: 1, letters: []superstep.Letter{letterTo(-1, "f")}},
+		"no sender":               {round: 5, number: 1, letters: []superstep.Letter{{From: 3}}},
+		"an own sender":           {round: 5, number: 1, letters: []superstep.Letter{{From: 1}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := sprinting(t)
 			w.runParts(c.edit)
-			b := w.batch(wave.Run, c.round, c.number, c.letters...)
+			b := w.batch(superstep.Run, c.round, c.number, c.letters...)
 			b.Members = c.members
 			w.tell(b)
 			if a := w.takeAnswer(); a.Lost == "" || a.Sprint != w.sprint {
@@ -124,12 +126,12 @@ func TestWavesOutOfTurnLoseTheSprint(t *testing.T) {
 }
 
 func TestWrongFirstBatchesLoseTheSprint(t *testing.T) {
-	for name, edit := range map[string]func(*wave.Batch){
-		"no members":     func(b *wave.Batch) { b.Members = nil },
-		"a stranger":     func(b *wave.Batch) { b.Members = []string{"c0", "c2"} },
-		"a member twice": func(b *wave.Batch) { b.Members = []string{"c0", "c1", "c1"} },
-		"another round":  func(b *wave.Batch) { b.Round++ },
-		"no parts":       func(b *wave.Batch) { b.Wave++ },
+	for name, edit := range map[string]func(*superstep.Batch){
+		"no members":     func(b *superstep.Batch) { b.Members = nil },
+		"a stranger":     func(b *superstep.Batch) { b.Members = []string{"c0", "c2"} },
+		"a member twice": func(b *superstep.Batch) { b.Members = []string{"c0", "c1", "c1"} },
+		"another round":  func(b *superstep.Batch) { b.Round++ },
+		"no parts":       func(b *superstep.Batch) { b.Superstep++ },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSprintWorker(t, 3, 0, 1)
@@ -209,10 +211,10 @@ func TestReportOfAnotherSprintIsALoss(t *testing.T) {
 	w.wantLost(5)
 }
 
-func TestRunningWaveAcceptsNoSuccessor(t *testing.T) {
-	for name, b := range map[string]*wave.Batch{
-		"the next wave":      {Place: wave.Place{Sprint: 41, Round: 5, Wave: 1}},
-		"an answer as heard": {Place: wave.Place{Sprint: 41, Round: 5}, Order: wave.End},
+func TestRunningSuperstepAcceptsNoSuccessor(t *testing.T) {
+	for name, b := range map[string]*superstep.Batch{
+		"the next wave":      {Place: superstep.Place{Sprint: 41, Round: 5, Superstep: 1}},
+		"an answer as heard": {Place: superstep.Place{Sprint: 41, Round: 5}, Order: superstep.End},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := sprinting(t)
@@ -222,12 +224,12 @@ func TestRunningWaveAcceptsNoSuccessor(t *testing.T) {
 	}
 }
 
-func TestEndedSprintRunsNoWave(t *testing.T) {
+func TestEndedSprintRunsNoSuperstep(t *testing.T) {
 	w := sprinting(t)
 	w.end(5, 0, true)
 	w.endCall(w.startCall(), nil)
 	w.endCall(w.startCall(), nil)
-	w.tell(w.batch(wave.Run, 6, 0))
+	w.tell(w.batch(superstep.Run, 6, 0))
 	if a := w.takeAnswer(); a.Lost == "" {
 		t.Errorf("the answer is %+v", a)
 	}
@@ -253,7 +255,7 @@ func TestMembersBelongToOneSprintAndPosition(t *testing.T) {
 	}
 }
 
-func TestNoMemberJoinsAfterTheFirstWave(t *testing.T) {
+func TestNoMemberJoinsAfterTheFirstSuperstep(t *testing.T) {
 	w := sprinting(t)
 	w.runParts(nil)
 	w.assignTo(2, &api.StepPlace{Round: 5, OpensSprint: w.sprint}, &api.Work{})
@@ -263,19 +265,19 @@ func TestNoMemberJoinsAfterTheFirstWave(t *testing.T) {
 	}
 }
 
-func TestOtherEffectsEndTheWave(t *testing.T) {
+func TestOtherEffectsEndTheSuperstep(t *testing.T) {
 	for name, c := range map[string]struct {
 		edit func(*Report)
-		want wave.Exit
+		want superstep.Exit
 	}{
-		"a removal": {func(r *Report) { r.Removes = true }, wave.Failure},
-		"an import": {func(r *Report) { r.Access = &api.Access{} }, wave.OtherSubtask},
-		"a request": {func(r *Report) { r.Replies = []string{"x"} }, wave.OtherSubtask},
-		"a misfit":  {func(r *Report) { r.Misfits = []*api.Misfit{{}} }, wave.OtherSubtask},
+		"a removal": {func(r *Report) { r.Removes = true }, superstep.Failure},
+		"an import": {func(r *Report) { r.Access = &api.Access{} }, superstep.OtherSubtask},
+		"a request": {func(r *Report) { r.Replies = []string{"x"} }, superstep.OtherSubtask},
+		"a misfit":  {func(r *Report) { r.Misfits = []*api.Misfit{{}} }, superstep.OtherSubtask},
 	} {
 		w := sprinting(t)
 		w.runParts(nil)
-		w.tell(w.batch(wave.Run, 5, 1, letterTo(0, "f")))
+		w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f")))
 		w.endCall(w.startCall(), c.edit)
 		exit := w.takeAnswer().Exit
 		w.end(5, 1, true)
@@ -328,7 +330,7 @@ func TestLoopCanDoWithoutAnOpenedSprint(t *testing.T) {
 
 func TestInvalidBatchesEndTheStream(t *testing.T) {
 	for name, i := range map[string]*api.Instruction{"empty": pieceOf(nil, 0), "nonsense": pieceOf([]byte("nonsense"), 0),
-		"too large": pieceOf([]byte("x"), wave.MaxBytes), "nil": {Do: &api.Instruction_Piece{}}} {
+		"too large": pieceOf([]byte("x"), superstep.MaxBytes), "nil": {Do: &api.Instruction_Piece{}}} {
 		if sprinting(t).Handle(i, time.Time{}) {
 			t.Errorf("%s: the stream goes on", name)
 		}
@@ -358,7 +360,7 @@ func TestInterruptionsLoseTheSprint(t *testing.T) {
 
 func TestDroppedStretchEndsItsSprint(t *testing.T) {
 	for name, drop := range map[string]func(*sprintWorker){
-		"abandoned": func(w *sprintWorker) { w.tell(w.batch(wave.Abandon, 0, 0)) },
+		"abandoned": func(w *sprintWorker) { w.tell(w.batch(superstep.Abandon, 0, 0)) },
 		"forgotten": func(w *sprintWorker) { w.handle(&api.Instruction{Do: &api.Instruction_Forget{Forget: "c0"}}) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -381,11 +383,11 @@ func TestDroppedStretchEndsItsSprint(t *testing.T) {
 func TestFailureWaitsForItsReport(t *testing.T) {
 	w := sprinting(t)
 	w.runParts(nil)
-	w.tell(w.batch(wave.Run, 5, 1, letterTo(0, "first"), letterTo(0, "second"), letterTo(0, "third")))
+	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "first"), letterTo(0, "second"), letterTo(0, "third")))
 	x := w.startCall()
 	x.FurtherBegun = 1
 	w.endCall(x, failing)
-	if a := w.takeAnswer(); a.Exit != wave.Failure || a.Lost != "" {
+	if a := w.takeAnswer(); a.Exit != superstep.Failure || a.Lost != "" {
 		t.Errorf("the answer is %+v", a)
 	}
 	w.end(5, 1, true)
@@ -456,7 +458,7 @@ func TestCancellationEndsTheInbox(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := sprinting(t)
 			w.runParts(nil)
-			w.tell(w.batch(wave.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f")))
+			w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f")))
 			w.end(5, 1, true)
 			task := w.assignReport(0, 5)
 			cancel(w, stopOf(task))
@@ -489,17 +491,17 @@ func TestReportHasTheLastPart(t *testing.T) {
 		r.Files, r.Outcome.Value, r.Usage = files, value, &api.Usage{Cpu: 2, PeakMemory: 9}
 		r.Submits = []*api.Submit{messageTo("c0")}
 	})
-	if a.Exit != wave.AfterRound || a.Local != 1 || len(outcomeIn(t, a.Notes[0].Outcome).Value) != maxNotedValue {
+	if a.Exit != superstep.AfterRound || a.Local != 1 || len(outcomeIn(t, a.Notes[0].Outcome).Value) != maxNotedValue {
 		t.Errorf("the answer is %+v", a)
 	}
-	w.tell(w.batch(wave.Run, 5, 1, letterTo(0, "f")))
+	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f")))
 	isReleased := false
 	w.endCall(w.startCall(), func(r *Report) {
 		r.Outcome.Value, r.Usage, r.Release = []byte("2"), &api.Usage{Cpu: 3, PeakMemory: 1}, func() { isReleased = true }
 		r.Timers = []*api.TimerChange{{}}
 	})
 	w.endCall(w.startCall(), nil)
-	if a := w.takeAnswer(); a.Exit != wave.OtherSubtask || a.Delivered != 2 || !isReleased {
+	if a := w.takeAnswer(); a.Exit != superstep.OtherSubtask || a.Delivered != 2 || !isReleased {
 		t.Errorf("the answer is %+v", a)
 	}
 	w.end(5, 1, true)
@@ -517,11 +519,11 @@ func TestReportHasTheLastPart(t *testing.T) {
 	}
 }
 
-func TestWaveKeepsItsNewestOutput(t *testing.T) {
+func TestSuperstepKeepsItsNewestOutput(t *testing.T) {
 	const size = maxNoteBytes/5 - 100
 	w := sprinting(t)
 	w.runParts(nil)
-	b := w.batch(wave.Run, 5, 1, slices.Repeat([]wave.Letter{letterTo(0, "f")}, 7)...)
+	b := w.batch(superstep.Run, 5, 1, slices.Repeat([]superstep.Letter{letterTo(0, "f")}, 7)...)
 	b.Room = 2 * maxNoteBytes
 	w.tell(b)
 	for i := range 7 {
@@ -542,17 +544,17 @@ func TestAnswerKeepsToItsRoom(t *testing.T) {
 	large := make([]byte, 600<<10)
 	for name, c := range map[string]struct {
 		edit func(*Report)
-		want wave.Exit
+		want superstep.Exit
 	}{
-		"a broadcast":   {sending(messageTo("c2", large), messageTo("c2", large)), wave.NoExit},
-		"local letters": {sending(messageTo("c1", large), messageTo("c1", large[1:])), wave.NoExit},
-		"two letters":   {sending(messageTo("c2", large), messageTo("c2", large[1:])), wave.FullWave},
+		"a broadcast":   {sending(messageTo("c2", large), messageTo("c2", large)), superstep.NoExit},
+		"local letters": {sending(messageTo("c1", large), messageTo("c1", large[1:])), superstep.NoExit},
+		"two letters":   {sending(messageTo("c2", large), messageTo("c2", large[1:])), superstep.FullSuperstep},
 		"a letter and a note": {func(r *Report) {
 			r.Submits, r.Outcome.Stdout = []*api.Submit{messageTo("c2", large)}, large
-		}, wave.FullWave},
+		}, superstep.FullSuperstep},
 	} {
 		a := sprinting(t).runParts(c.edit)
-		carriesTooMuch := a.Exit.EndsWave() && len(a.Letters)+len(a.Notes) > 0
+		carriesTooMuch := a.Exit.EndsSuperstep() && len(a.Letters)+len(a.Notes) > 0
 		if a.Exit != c.want || carriesTooMuch {
 			t.Errorf("%s: the exit is %d, with %d letters", name, a.Exit, len(a.Letters))
 		}
@@ -570,15 +572,15 @@ func TestLocalLettersHaveALimit(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		subtasks []*api.Submit
-		want     wave.Exit
+		want     superstep.Exit
 	}{
-		"at the limit": {distinct(fitting), wave.NoExit},
-		"beyond it":    {distinct(fitting + 1), wave.FullWave},
-		"a broadcast":  {slices.Repeat(distinct(1), fitting+1), wave.NoExit},
+		"at the limit": {distinct(fitting), superstep.NoExit},
+		"beyond it":    {distinct(fitting + 1), superstep.FullSuperstep},
+		"a broadcast":  {slices.Repeat(distinct(1), fitting+1), superstep.NoExit},
 	} {
 		w := sprinting(t)
-		w.runParts(sending(messageTo("c0", memory))) // each wave has the whole limit
-		w.tell(w.batch(wave.Run, 5, 1))
+		w.runParts(sending(messageTo("c0", memory))) // each superstep has the whole limit
+		w.tell(w.batch(superstep.Run, 5, 1))
 		w.endCall(w.startCall(), sending(c.subtasks...))
 		if a := w.takeAnswer(); a.Exit != c.want {
 			t.Errorf("%s: the exit is %d, want %d", name, a.Exit, c.want)
@@ -586,7 +588,8 @@ func TestLocalLettersHaveALimit(t *testing.T) {
 	}
 }
 
-// ended returns a worker whose member c0 has sent subtasks in the last wave, and the ID of the reporting task.
+// ended returns a worker whose member c0 has sent subtasks in the last superstep, and the ID of the
+// reporting task.
 func ended(t *testing.T, subtasks []*api.Submit) (*sprintWorker, string) {
 	w := sprinting(t)
 	w.runParts(sending(subtasks...))
@@ -595,7 +598,7 @@ func ended(t *testing.T, subtasks []*api.Submit) (*sprintWorker, string) {
 }
 
 func TestManyUndeliveredMessages(t *testing.T) {
-	for count, want := range map[int]api.Ending{taskopts.MaxMessages + 1: api.Ending_SUCCESS, wave.MaxUndelivered + 1: api.Ending_DRAFT_LOST} {
+	for count, want := range map[int]api.Ending{taskopts.MaxMessages + 1: api.Ending_SUCCESS, superstep.MaxUndelivered + 1: api.Ending_DRAFT_LOST} {
 		w, task := ended(t, slices.Repeat([]*api.Submit{messageTo("c2")}, count))
 		w.wantNoCall()
 		c := w.take(task)
@@ -616,7 +619,7 @@ func TestLargeUndeliveredMessages(t *testing.T) {
 		"refused":   {true, errors.New("no memory"), api.Ending_DRAFT_LOST},
 		"too large": {false, nil, api.Ending_DRAFT_LOST},
 	} {
-		w, task := ended(t, []*api.Submit{messageTo("c2", make([]byte, wave.MaxUndeliveredBytes))})
+		w, task := ended(t, []*api.Submit{messageTo("c2", make([]byte, superstep.MaxUndeliveredBytes))})
 		a := w.Next()
 		if a == nil || !a.ReportsSprint() {
 			t.Fatalf("%s: the next attempt is %v", name, a)
@@ -641,11 +644,11 @@ func TestDrainEndsTheSprintWithItsRound(t *testing.T) {
 	w := sprinting(t)
 	w.Draining = true
 	w.ReturnWaiting(time.Time{})
-	if a := w.runParts(sending(messageTo("c1"))); a.Exit != wave.AfterRound || !w.HasDrafts() {
+	if a := w.runParts(sending(messageTo("c1"))); a.Exit != superstep.AfterRound || !w.HasDrafts() {
 		t.Errorf("the answer is %+v", a)
 	}
 	w.DropsDrafts = true
-	w.tell(w.batch(wave.Run, 5, 1))
+	w.tell(w.batch(superstep.Run, 5, 1))
 	if a := w.takeAnswer(); a.Lost == "" {
 		t.Errorf("after the drain, the answer is %+v", a)
 	}
@@ -654,7 +657,7 @@ func TestDrainEndsTheSprintWithItsRound(t *testing.T) {
 func TestShortageEndsTheSprintWithItsRound(t *testing.T) {
 	w := sprinting(t)
 	w.Limits = DraftLimits{Own: 1000, OwnSetting: "its limit"}
-	if a := w.runParts(func(r *Report) { r.SetChanges(setTo(strings.Repeat("x", 1100)), 0) }); a.Exit != wave.AfterRound {
+	if a := w.runParts(func(r *Report) { r.SetChanges(setTo(strings.Repeat("x", 1100)), 0) }); a.Exit != superstep.AfterRound {
 		t.Errorf("the answer is %+v", a)
 	}
 	w.end(5, 0, false)
@@ -667,7 +670,7 @@ func TestLossForMemoryReachesTheReport(t *testing.T) {
 	w := sprinting(t)
 	w.loseStretch(7, "no memory")
 	w.wantNoCall()
-	if a := w.takeAnswer(); a.Exit != wave.Failure {
+	if a := w.takeAnswer(); a.Exit != superstep.Failure {
 		t.Errorf("the answer is %+v", a)
 	}
 	w.end(5, 0, true)
@@ -676,7 +679,8 @@ func TestLossForMemoryReachesTheReport(t *testing.T) {
 	}
 }
 
-// Each turn is one call, so a long inbox delays no task, and a long queue of tasks delays a wave only once.
+// Each turn is one call, so a long inbox delays no task, and a long queue of tasks delays a
+// superstep only once.
 func TestCallsAndTasksTakeTurns(t *testing.T) {
 	w := sprinting(t)
 	w.runParts(nil)
@@ -685,7 +689,7 @@ func TestCallsAndTasksTakeTurns(t *testing.T) {
 		w.handle(assign(&api.Assign{Task: task}))
 	}
 	submit("before")
-	w.tell(w.batch(wave.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f")))
+	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f")))
 	submit("after")
 	var order []string
 	for range 4 {
@@ -820,13 +824,13 @@ func BenchmarkShuffle(b *testing.B) {
 		for range size {
 			w.endCall(w.startCall(), sending(subtasks...))
 		}
-		w.tell(w.batch(wave.Run, round, 1))
+		w.tell(w.batch(superstep.Run, round, 1))
 		for range size {
 			x := w.startCall()
 			x.FurtherBegun = len(x.Further)
 			w.endCall(x, nil)
 		}
-		first, w.answers = w.batch(wave.Run, round+1, 0), nil
+		first, w.answers = w.batch(superstep.Run, round+1, 0), nil
 	}
 }
 

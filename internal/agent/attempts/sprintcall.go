@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 // maxNamedMethod is the greatest length of a method's name in an error, in characters.
@@ -68,7 +68,7 @@ func (t *Tracker) queueCall(m *member) {
 	a := &Attempt{Namespace: ns, InSprint: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
 	a.mayRemove = m.part.Step.FallsBack
 	a.Number, a.stretch, a.draft = 1, ns.draft.stretch, ns.draft.tasks
-	if at.Wave == 0 {
+	if at.Superstep == 0 {
 		a.Task, a.Assign, a.Work = m.partID(at.Round), m.part, m.partWork
 		m.part.Step.Round = at.Round
 	} else {
@@ -159,7 +159,7 @@ func (t *Tracker) finishCall(a *Attempt, r Report) {
 // record adds the result of a call to what its member has done.
 func (m *member) record(a *Attempt, r Report) {
 	s := m.sprint
-	isPart := s.at.Wave == 0
+	isPart := s.at.Superstep == 0
 	m.usage.Cpu += r.Usage.GetCpu()
 	m.usage.PeakMemory = max(m.usage.PeakMemory, r.Usage.GetPeakMemory())
 	m.notes.add(r.Outcome, isPart && m.position == 0 && r.Ending == api.Ending_SUCCESS)
@@ -173,13 +173,13 @@ func (m *member) record(a *Attempt, r Report) {
 		}
 		m.report.release()
 		m.report, m.failed = r, true
-		s.exitWith(wave.Failure)
+		s.exitWith(superstep.Failure)
 		return
 	}
 	m.voted = m.voted || r.VotesToStop
 	m.collect(r.Submits)
 	if r.Removes || r.Access != nil || len(r.Timers)+len(r.Replies)+len(r.Misfits) > 0 {
-		s.exitWith(wave.OtherSubtask)
+		s.exitWith(superstep.OtherSubtask)
 	}
 	if !isPart {
 		m.followRemovals(r.Complete)
@@ -191,7 +191,7 @@ func (m *member) record(a *Attempt, r Report) {
 	r.Submits = nil
 	m.report = r
 	if r.Files != nil || r.Complete.Files != nil {
-		s.exitWith(wave.AfterRound)
+		s.exitWith(superstep.AfterRound)
 	}
 }
 
@@ -202,7 +202,7 @@ func (m *member) followRemovals(c *api.Complete) {
 	switch {
 	case c.Removes:
 		m.report.Removes, m.report.Undraftable = true, false
-		rest := slices.DeleteFunc(m.inbox[m.begun:], func(l wave.Letter) bool { return l.From == m.position })
+		rest := slices.DeleteFunc(m.inbox[m.begun:], func(l superstep.Letter) bool { return l.From == m.position })
 		m.inbox = m.inbox[:m.begun+len(rest)]
 	case m.report.Removes && slices.ContainsFunc(c.Submits, isOwn):
 		m.report.Undraftable = true
@@ -220,7 +220,7 @@ func (r *Report) addEffects(c *api.Complete) {
 }
 
 // nameLetter adds the letter to the error of its call, if there is one. The user sees that error in a part of the loop.
-func (m *member) nameLetter(c *api.Complete, l *wave.Letter) {
+func (m *member) nameLetter(c *api.Complete, l *superstep.Letter) {
 	e := c.Outcome.GetError()
 	if e == nil {
 		return

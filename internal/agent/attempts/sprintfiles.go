@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 // A report has one bundle, but the part of a member and each of its letters can create files. Files end
@@ -23,7 +23,7 @@ func (m *member) keepFiles(r *Report) {
 	}
 	m.files = append(m.files, Report{Complete: r.Complete, Files: r.Files, FileEntries: r.FileEntries, Release: r.Release})
 	r.Release = nil
-	m.sprint.exitWith(wave.AfterRound)
+	m.sprint.exitWith(superstep.AfterRound)
 }
 
 // joinFiles adds the files of the letters to the report of a member that has not failed. The member fails if

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 func TestReportOfASprintHasTheFilesOfAllCalls(t *testing.T) {
@@ -21,11 +21,11 @@ func TestReportOfASprintHasTheFilesOfAllCalls(t *testing.T) {
 	}
 	w := sprinting(t)
 	w.runParts(creating("a", "(part)"))
-	w.tell(w.batch(wave.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f"), letterTo(0, "f")))
+	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f"), letterTo(0, "f")))
 	for _, edit := range []func(*Report){creating("b", "(first)"), creating("b", "(second)"), creating("c", "(third)")} {
 		w.endCall(w.startCall(), edit)
 	}
-	if a := w.takeAnswer(); a.Exit != wave.AfterRound {
+	if a := w.takeAnswer(); a.Exit != superstep.AfterRound {
 		t.Errorf("the exit is %d", a.Exit)
 	}
 	m := w.namespaces["c0"].sprinter
@@ -33,7 +33,7 @@ func TestReportOfASprintHasTheFilesOfAllCalls(t *testing.T) {
 	if content, err := io.ReadAll(m.report.Files); err != nil || !strings.HasSuffix(string(content), "(part)(second)(third)") {
 		t.Errorf("the bundle is %q (%v)", content, err)
 	}
-	w.tell(w.batch(wave.Abandon, 0, 0))
+	w.tell(w.batch(superstep.Abandon, 0, 0))
 	if held != 0 {
 		t.Errorf("%d bundles are not released", held)
 	}

@@ -5,19 +5,20 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
-// The leader counts the letters of a wave only after its end. If each letter sends hundreds of further ones,
-// the worker's memory would be full before that. So the worker fails a call whose messages the log would refuse too.
+// The leader counts the letters of a superstep only after its end. If each letter sends hundreds of
+// further ones, the worker's memory would be full before that. So the worker fails a call whose
+// messages the log would refuse too.
 
 // maxLimitCause is the greatest length of the error of such a call, in bytes.
 const maxLimitCause = 1000
 
-// sentCounts has the numbers of the subtasks that calls have sent in a wave.
+// sentCounts has the numbers of the subtasks that calls have sent in a superstep.
 type sentCounts struct {
 	all int
-	// byReceiver is nil until the wave has so many subtasks that one receiver can be full.
+	// byReceiver is nil until the superstep has so many subtasks that one receiver can be full.
 	byReceiver map[string]int
 	refusal    string // empty until a call has exceeded a limit
 }
@@ -26,8 +27,9 @@ func (c *sentCounts) reset() { *c = sentCounts{} }
 
 // refuseFlood counts the subtasks of a successful call, and makes its report a failure if they exceed a limit.
 //
-// That failure drops the round, so the later calls of the wave fail too if they send anything. The earlier
-// messages go, because a report with so many would lose the stretch, and hide the error.
+// That failure drops the round, so the later calls of the superstep fail too if they send anything.
+// The earlier messages go, because a report with so many would lose the stretch, and hide the
+// error.
 func (s *sprint) refuseFlood(r *Report) {
 	c := &s.sent
 	if c.refusal == "" {
@@ -45,7 +47,7 @@ func (s *sprint) refuseFlood(r *Report) {
 // add counts the subtasks of a call, and describes the limit that they exceed. Otherwise it returns "".
 func (c *sentCounts) add(subtasks []*api.Submit, members []*member) string {
 	c.all += len(subtasks)
-	if c.all <= wave.MaxReceived {
+	if c.all <= superstep.MaxReceived {
 		return ""
 	}
 	if c.byReceiver == nil {
@@ -57,9 +59,9 @@ func (c *sentCounts) add(subtasks []*api.Submit, members []*member) string {
 	const remedy = "which is the limit: unless they multiply by mistake, spread them over more "
 	switch full := c.count(subtasks); {
 	case full != "":
-		return fmt.Sprintf("%d messages wait for namespace %s, "+remedy+"receivers or rounds, or join them", wave.MaxReceived, full)
-	case c.all > wave.MaxSent:
-		return fmt.Sprintf("%d messages wait for their wave, "+remedy+"rounds, or join them", wave.MaxSent)
+		return fmt.Sprintf("%d messages wait for namespace %s, "+remedy+"receivers or rounds, or join them", superstep.MaxReceived, full)
+	case c.all > superstep.MaxSent:
+		return fmt.Sprintf("%d messages wait for their wave, "+remedy+"rounds, or join them", superstep.MaxSent)
 	}
 	return ""
 }
@@ -72,7 +74,7 @@ func (c *sentCounts) count(subtasks []*api.Submit) (full string) {
 			continue
 		}
 		c.byReceiver[x.Namespace]++
-		if full == "" && c.byReceiver[x.Namespace] > wave.MaxReceived {
+		if full == "" && c.byReceiver[x.Namespace] > superstep.MaxReceived {
 			full = x.Namespace
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 func TestFloodOfLettersFailsTheRound(t *testing.T) {
@@ -15,11 +15,11 @@ func TestFloodOfLettersFailsTheRound(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		first, second func(*Report)
-		want          wave.Exit
+		want          superstep.Exit
 	}{
-		"at the limit":  {first: many("c0", wave.MaxReceived-1), second: many("c0", 1)},
-		"two receivers": {first: many("c0", wave.MaxReceived), second: many("c1", 1)},
-		"one too many":  {first: many("c0", wave.MaxReceived), second: many("c0", 1), want: wave.Failure},
+		"at the limit":  {first: many("c0", superstep.MaxReceived-1), second: many("c0", 1)},
+		"two receivers": {first: many("c0", superstep.MaxReceived), second: many("c1", 1)},
+		"one too many":  {first: many("c0", superstep.MaxReceived), second: many("c0", 1), want: superstep.Failure},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := sprinting(t)
@@ -28,7 +28,7 @@ func TestFloodOfLettersFailsTheRound(t *testing.T) {
 			if a := w.takeAnswer(); a.Exit != c.want {
 				t.Fatalf("the exit is %d", a.Exit)
 			}
-			if c.want == wave.NoExit {
+			if c.want == superstep.NoExit {
 				return
 			}
 			w.end(5, 0, true)

@@ -6,24 +6,24 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
-// maxLocalBytes limits the arguments of the letters that one wave sends to members on the same worker. The
-// leader never sees these letters, so its limits do not count them.
+// maxLocalBytes limits the arguments of the letters that one superstep sends to members on the same
+// worker. The leader never sees these letters, so its limits do not count them.
 const maxLocalBytes = 256 << 20
 
-// collect keeps the subtasks of a call until the next wave.
+// collect keeps the subtasks of a call until the next superstep.
 func (m *member) collect(subtasks []*api.Submit) {
 	s := m.sprint
 	m.sent = append(m.sent, subtasks...)
 	for _, x := range subtasks {
 		to, isInGroup := s.positions[x.Namespace]
 		if !isInGroup || !m.isLetter(x) {
-			s.exitWith(wave.OtherSubtask)
+			s.exitWith(superstep.OtherSubtask)
 			continue
 		}
-		m.letters = append(m.letters, wave.Letter{From: m.position, To: to, Call: x.Work.Call, Inputs: x.Work.Inputs, Encoded: x.Work.Encoded})
+		m.letters = append(m.letters, superstep.Letter{From: m.position, To: to, Call: x.Work.Call, Inputs: x.Work.Inputs, Encoded: x.Work.Encoded})
 		if s.byPosition[to] != nil {
 			s.countLocal(m.letters[len(m.letters)-1])
 		}
@@ -31,12 +31,12 @@ func (m *member) collect(subtasks []*api.Submit) {
 }
 
 // countLocal counts a letter that stays on this worker.
-func (s *sprint) countLocal(l wave.Letter) {
+func (s *sprint) countLocal(l superstep.Letter) {
 	s.local++
 	s.localBytes += unsharedBytes(l.Inputs, s.lastLocal.Inputs) + unsharedBytes(l.Encoded, s.lastLocal.Encoded)
 	s.lastLocal = l
 	if s.localBytes > maxLocalBytes {
-		s.exitWith(wave.FullWave)
+		s.exitWith(superstep.FullSuperstep)
 	}
 }
 
@@ -52,8 +52,9 @@ func unsharedBytes(arguments, previous [][]byte) (size int) {
 	return size
 }
 
-// isLetter reports whether a wave.Letter and the patterns of its receiver say all that a subtask says. A false "no"
-// only costs time, but a false "yes" would ignore an option. So a test sets each field of the messages in turn.
+// isLetter reports whether a superstep.Letter and the patterns of its receiver say all that a
+// subtask says. A false "no" only costs time, but a false "yes" would ignore an option. So a test
+// sets each field of the messages in turn.
 func (p *patterns) isLetter(x *api.Submit) bool {
 	return x.Work != nil && !hasOptions(x) && isPlainMessage(x.Work) && p.runsLikePart(x)
 }

@@ -6,12 +6,13 @@ import (
 	"farm/internal/api"
 )
 
-// The journal of a loop wants the output of each call exactly once. So each call with text has a note.
-// Usually the answer of the wave brings it. If the leader has ended the sprint without that answer, the
-// reporting task does.
+// The journal of a loop wants the output of each call exactly once. So each call with text has a
+// note. Usually the answer of the superstep brings it. If the leader has ended the sprint without
+// that answer, the reporting task does.
 
 const (
-	// maxNoteBytes limits the notes of one member in one wave. A journal keeps no more output than that.
+	// maxNoteBytes limits the notes of one member in one superstep. A journal keeps no more output
+	// than that.
 	maxNoteBytes = 2 << 20
 	// maxReportedNoteBytes limits the notes in a report, which must fit into an entry of the log.
 	maxReportedNoteBytes = 512 << 10
@@ -19,7 +20,7 @@ const (
 	maxNotedValue = 101
 )
 
-// notes has the encoded outcomes of the calls of one member in one wave.
+// notes has the encoded outcomes of the calls of one member in one superstep.
 type notes struct {
 	list  [][]byte
 	bytes int

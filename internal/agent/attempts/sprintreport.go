@@ -8,16 +8,16 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk"
+	"farm/internal/work/superstep"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/wave"
 )
 
-// The task that reports a sprint runs no code. It sends the report of the member's last part, and adds two things
-// from all calls of that round: their vote, and the subtasks that no wave has delivered. If a call has failed,
-// the task sends the report of that call instead.
+// The task that reports a sprint runs no code. It sends the report of the member's last part, and
+// adds two things from all calls of that round: their vote, and the subtasks that no superstep has
+// delivered. If a call has failed, the task sends the report of that call instead.
 //
-// The leader can end a sprint during a long call. The reporting task then waits for the rest of the wave, and
-// stands in for the call: it counts as started, and its cancellation stops the call.
+// The leader can end a sprint during a long call. The reporting task then waits for the rest of the
+// superstep, and stands in for the call: it counts as started, and its cancellation stops the call.
 
 // ReportsSprint reports whether the attempt only waits for the arguments of its messages, see StartReport.
 func (a *Attempt) ReportsSprint() bool { return a.reports != 0 }
@@ -82,7 +82,7 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 		t.endUnrun(a, lostReport(cause))
 	case m == nil || !m.isReportedBy(a):
 		t.endUnrun(a, lostReport("the worker has not heard the end of the sprint"))
-	case len(m.sent) > wave.MaxUndelivered:
+	case len(m.sent) > superstep.MaxUndelivered:
 		t.endUnrun(a, tooManyMessages(len(m.sent)))
 	case sizeOfSubtasks(m.sent) > taskopts.MaxSubmissionBytes:
 		return true
@@ -153,7 +153,7 @@ func (t *Tracker) StartReport(a *Attempt, attach AttachFunc, now time.Time) (com
 			room *= 2
 		}
 		chunks, err := attach(r.Submits, room)
-		if err == nil && sizeOfSubtasks(r.Submits) <= wave.MaxUndeliveredBytes {
+		if err == nil && sizeOfSubtasks(r.Submits) <= superstep.MaxUndeliveredBytes {
 			r.Chunks = append(r.Chunks, chunks...)
 			return r
 		}

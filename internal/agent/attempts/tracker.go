@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/api/bulk"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 // MaxNameBytes is the greatest size of the names of all attempts, in bytes. The first
@@ -25,7 +25,7 @@ type Outbox interface {
 	Return(*api.AttemptRef)
 	Forgot(namespace string)
 	Checkpoint(*api.CheckpointRequest)
-	Answer(encoded wave.Encoding) // a wave.Answer
+	Answer(encoded superstep.Encoding) // a superstep.Answer
 }
 
 // Tracker records the attempts of a worker. Create it with New.
@@ -80,7 +80,7 @@ func New(out Outbox, slots int) *Tracker {
 // FillHello adds the attempts to the first message of a stream.
 func (t *Tracker) FillHello(h *api.Hello) {
 	t.sprints.stream++
-	t.sprints.pieces = wave.Joiner{}
+	t.sprints.pieces = superstep.Joiner{}
 	for _, a := range t.Attempts() {
 		h.Holds = append(h.Holds, a.Ref())
 		if a.State != Waiting || a.standsIn {

@@ -9,8 +9,8 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/wire/changes"
 	"farm/internal/chunk"
+	"farm/internal/work/superstep"
 	"farm/internal/work/warning"
-	"farm/internal/work/wave"
 )
 
 // outbox records the messages to the leader as text.
@@ -22,7 +22,7 @@ func (o *outbox) add(kind string, r *api.AttemptRef) {
 
 func (o *outbox) Started(r *api.AttemptRef) { o.add("started", r) }
 func (o *outbox) Return(r *api.AttemptRef)  { o.add("return", r) }
-func (o *outbox) Answer(wave.Encoding)      { *o = append(*o, "answer") }
+func (o *outbox) Answer(superstep.Encoding) { *o = append(*o, "answer") }
 func (o *outbox) Forgot(ns string)          { *o = append(*o, "forgot "+ns) }
 func (o *outbox) Checkpoint(q *api.CheckpointRequest) {
 	*o = append(*o, fmt.Sprintf("checkpoint %d %s", q.Number, q.Data))

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 const (
@@ -210,14 +210,15 @@ func (o *Outbox) Checkpoint(q *api.CheckpointRequest) {
 	}
 }
 
-// Answer adds an encoded wave.Answer. A large one takes many messages, and everything else can pass between them.
-func (o *Outbox) Answer(encoded wave.Encoding) {
+// Answer adds an encoded superstep.Answer. A large one takes many messages, and everything else can
+// pass between them.
+func (o *Outbox) Answer(encoded superstep.Encoding) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.open {
 		return
 	}
-	for data, rest := range wave.Pieces(encoded) {
+	for data, rest := range superstep.Pieces(encoded) {
 		o.pieces = append(o.pieces, &api.WavePiece{Data: data, Rest: rest})
 	}
 	o.signal()

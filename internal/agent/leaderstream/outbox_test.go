@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 // opened returns an outbox with an open stream.
@@ -146,9 +146,9 @@ func TestReportsWithLargeFilesFitIntoMessages(t *testing.T) {
 // A large answer must not hold up the next report, and none of it may reach the next stream.
 func TestReportsPassBetweenPieces(t *testing.T) {
 	o := opened()
-	o.Answer(wave.Encoding{make([]byte, 3*wave.PieceBytes)})
-	o.Answer(wave.Encoding{[]byte("next")})
-	if m, more := o.take(); len(m.Pieces) != 1 || m.Pieces[0].Rest != 2*wave.PieceBytes || !more {
+	o.Answer(superstep.Encoding{make([]byte, 3*superstep.PieceBytes)})
+	o.Answer(superstep.Encoding{[]byte("next")})
+	if m, more := o.take(); len(m.Pieces) != 1 || m.Pieces[0].Rest != 2*superstep.PieceBytes || !more {
 		t.Errorf("the first message has %d pieces, more %v", len(m.Pieces), more)
 	}
 	o.Report(report("a"))
@@ -156,7 +156,7 @@ func TestReportsPassBetweenPieces(t *testing.T) {
 		t.Errorf("the second message has %d reports and %d pieces", len(m.Completes), len(m.Pieces))
 	}
 	o.BeginHello()
-	o.Answer(wave.Encoding{[]byte("early")})
+	o.Answer(superstep.Encoding{[]byte("early")})
 	o.Open()
 	if m, more := o.take(); len(m.Pieces) > 0 || more {
 		t.Errorf("the new stream gets %d pieces", len(m.Pieces))

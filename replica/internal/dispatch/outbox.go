@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/replica/internal/background"
 )
 
@@ -25,12 +25,12 @@ type outbox struct {
 
 // slowItem is a batch, or an instruction that waits behind one.
 type slowItem struct {
-	batch       *wave.Batch
+	batch       *superstep.Batch
 	instruction *api.Instruction
 }
 
 func (i slowItem) isFence() bool {
-	return i.batch == nil || i.batch.Order == wave.End || i.batch.Order == wave.Abandon
+	return i.batch == nil || i.batch.Order == superstep.End || i.batch.Order == superstep.Abandon
 }
 
 // Push implements leases.Link.
@@ -46,9 +46,9 @@ func (o *outbox) Push(i *api.Instruction) {
 }
 
 // PushBatch lets the goroutine of the stream encode a batch, outside all locks.
-func (o *outbox) PushBatch(b *wave.Batch) {
+func (o *outbox) PushBatch(b *superstep.Batch) {
 	o.mu.Lock()
-	if b.Order == wave.Abandon { // the leader no longer counts the memory of that sprint
+	if b.Order == superstep.Abandon { // the leader no longer counts the memory of that sprint
 		o.slow = slices.DeleteFunc(o.slow, func(i slowItem) bool { return !i.isFence() && i.batch.Sprint == b.Sprint })
 	}
 	o.addSlow(slowItem{batch: b})
@@ -67,7 +67,7 @@ func (o *outbox) addSlow(i slowItem) {
 func (o *outbox) take() []*api.Instruction {
 	out, batch := o.dequeue(len(o.pieces) == 0)
 	if batch != nil {
-		for data, rest := range wave.Pieces(batch.Encode()) {
+		for data, rest := range superstep.Pieces(batch.Encode()) {
 			o.pieces = append(o.pieces, &api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: data, Rest: rest}}})
 		}
 	}
@@ -83,7 +83,7 @@ func (o *outbox) take() []*api.Instruction {
 
 // dequeue removes the quick instructions. With takesSlow, it also removes the slow items up to the first batch.
 // A fence has only one piece, so it is on the stream before any later result.
-func (o *outbox) dequeue(takesSlow bool) (out []*api.Instruction, batch *wave.Batch) {
+func (o *outbox) dequeue(takesSlow bool) (out []*api.Instruction, batch *superstep.Batch) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	out, o.quick = o.quick, nil

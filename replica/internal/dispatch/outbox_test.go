@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 )
 
 func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
@@ -15,11 +15,11 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 	push := func(task string) {
 		o.Push(&api.Instruction{Do: &api.Instruction_Assign{Assign: &api.Assign{Task: task}}})
 	}
-	pushBatch := func(sprint uint64, order wave.Order, pieces int) {
-		body := slices.Repeat([][]byte{make([]byte, wave.PieceBytes/8)}, 8*(pieces-1))
-		o.PushBatch(&wave.Batch{Place: wave.Place{Sprint: sprint}, Order: order, Letters: []wave.Letter{{Inputs: body}}})
+	pushBatch := func(sprint uint64, order superstep.Order, pieces int) {
+		body := slices.Repeat([][]byte{make([]byte, superstep.PieceBytes/8)}, 8*(pieces-1))
+		o.PushBatch(&superstep.Batch{Place: superstep.Place{Sprint: sprint}, Order: order, Letters: []superstep.Letter{{Inputs: body}}})
 	}
-	var joiner wave.Joiner
+	var joiner superstep.Joiner
 	var sent []string
 	take := func() {
 		<-o.isFilled
@@ -27,8 +27,8 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 			text := i.GetAssign().GetTask()
 			if p := i.GetPiece(); p != nil {
 				text = "."
-				if whole, _ := joiner.Add(p.Data, p.Rest, wave.MaxBytes); whole != nil {
-					b, _ := wave.DecodeBatch(whole)
+				if whole, _ := joiner.Add(p.Data, p.Rest, superstep.MaxBytes); whole != nil {
+					b, _ := superstep.DecodeBatch(whole)
 					text = fmt.Sprint([...]string{"run", "end", "abandon"}[b.Order], b.Sprint)
 				}
 			}
@@ -36,19 +36,19 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 		}
 	}
 	push("a")
-	pushBatch(1, wave.Run, 4)
+	pushBatch(1, superstep.Run, 4)
 	take()
 	push("b")
-	pushBatch(2, wave.Run, 2)
+	pushBatch(2, superstep.Run, 2)
 	take()
-	pushBatch(1, wave.End, 1)
+	pushBatch(1, superstep.End, 1)
 	push("report")
-	pushBatch(2, wave.Abandon, 1)
+	pushBatch(2, superstep.Abandon, 1)
 	push("c")
 	for len(o.isFilled) > 0 {
 		take()
 	}
-	pushBatch(3, wave.Run, 1)
+	pushBatch(3, superstep.Run, 1)
 	push("d")
 	take()
 	if got, want := strings.Join(sent, " "), "a . b . . run1 end1 report abandon2 c d run3"; got != want {

@@ -1,8 +1,8 @@
-// Package leases remembers facts about workers for the leader: which workers are connected,
-// which attempts each one has begun, which version of each namespace it has, and when it last
-// sent a message. With these facts it decides which instructions to send, when a worker is
-// lost, which attempts may be the cause of that, and for which ones the farm still waits. It also runs the waves
-// of sprints (sprint.go). It is not meant for users.
+// Package leases remembers facts about workers for the leader: which workers are connected, which
+// attempts each one has begun, which version of each namespace it has, and when it last sent a
+// message. With these facts it decides which instructions to send, when a worker is lost, which
+// attempts may be the cause of that, and for which ones the farm still waits. It also runs the
+// supersteps of sprints (sprint.go). It is not meant for users.
 //
 // The package is a step machine like the scheduler. It receives the time, the state, effects
 // and messages, and returns instructions and commands. It starts no goroutine, reads no clock

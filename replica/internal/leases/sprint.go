@@ -3,22 +3,23 @@ package leases
 import (
 	"time"
 
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
-// In a sprint, the rounds of a loop run outside the log (scheduler/internal/loops/fastpath.go). The leader is then a
-// barrier and a switch: for each wave it sends one batch to each worker with calls, awaits one answer from
-// each, and sorts their letters into the next batches. It runs no rule of tasks. Whatever is unusual ends
-// the sprint, and the log continues from its last wave.
+// In a sprint, the rounds of a loop run outside the log (scheduler/internal/loops/fastpath.go). The
+// leader is then a barrier and a switch: for each superstep it sends one batch to each worker with
+// calls, awaits one answer from each, and sorts their letters into the next batches. It runs no
+// rule of tasks. Whatever is unusual ends the sprint, and the log continues from its last
+// superstep.
 //
-// The leader never has the only copy of a letter. The sender's worker keeps each letter until it gets the
-// batch of a later wave. If the sprint ends first, that worker submits the letter to the log. So the leader can
-// end a sprint at any moment, and drop its own copies. It does that when a call hangs, when a stream breaks,
-// or when its memory is full.
+// The leader never has the only copy of a letter. The sender's worker keeps each letter until it
+// gets the batch of a later superstep. If the sprint ends first, that worker submits the letter to
+// the log. So the leader can end a sprint at any moment, and drop its own copies. It does that when
+// a call hangs, when a stream breaks, or when its memory is full.
 //
-//	sprint.go          the waves of one sprint
+//	sprint.go          the supersteps of one sprint
 //	sprint_answer.go   answers arrive in pieces
 //	sprint_log.go      the commands for the log
 //	sprint_memory.go   the bound on the memory of all sprints
@@ -26,26 +27,29 @@ import (
 //	sprint_stream.go   batches on the stream of a worker
 
 const (
-	// longWave is the time after which a wave returns to the log, where people can see and cancel its calls.
-	longWave = 5 * time.Second
-	// heldWave replaces longWave while the leader wants to hand over.
-	heldWave = time.Second
-	// maxWaveLetters limits the letters of one wave, including the letters that stay on their workers. A larger
-	// wave returns to the log, whose limits stop an exchange that grows without end.
-	maxWaveLetters = 500_000
-	// lastWave is the last wave that a sprint runs in one round. The log then refuses a longer chain of messages.
-	lastWave = record.MaxMessageDepth - 1
+	// longSuperstep is the time after which a superstep returns to the log, where people can see
+	// and cancel its calls.
+	longSuperstep = 5 * time.Second
+	// heldSuperstep replaces longSuperstep while the leader wants to hand over.
+	heldSuperstep = time.Second
+	// maxSuperstepLetters limits the letters of one superstep, including the letters that stay on
+	// their workers. A larger superstep returns to the log, whose limits stop an exchange that
+	// grows without end.
+	maxSuperstepLetters = 500_000
+	// lastSuperstep is the last superstep that a sprint runs in one round. The log then refuses a
+	// longer chain of messages.
+	lastSuperstep = record.MaxMessageDepth - 1
 )
 
 // sprintStage is the progress of a sprint on this leader.
 type sprintStage byte
 
 const (
-	awaitingWorkers sprintStage = iota // no wave has begun, because a holder has no session
-	inWave                             // answers are missing
-	betweenWaves                       // the next wave waits until the log has taken some notes
-	ending                             // the end or the loss is on its way to the log
-	ended                              // the log has it
+	awaitingWorkers   sprintStage = iota // no superstep has begun, because a holder has no session
+	inSuperstep                          // answers are missing
+	betweenSupersteps                    // the next superstep waits until the log has taken some notes
+	ending                               // the end or the loss is on its way to the log
+	ended                                // the log has it
 )
 
 // sprint is the leader's side of a sprint.
@@ -58,13 +62,13 @@ type sprint struct {
 	holderOf []*holder // by position
 	byWorker map[string]*holder
 
-	place                 wave.Place
-	roundBegan, waveBegan time.Time
-	awaited               int       // answers
-	exit                  wave.Exit // the strongest reason to end the sprint so far
+	place                      superstep.Place
+	roundBegan, superstepBegan time.Time
+	awaited                    int            // answers
+	exit                       superstep.Exit // the strongest reason to end the sprint so far
 
 	// sprintTable.used includes these bytes.
-	sentBytes     int // for the batches of this wave
+	sentBytes     int // for the batches of this superstep
 	receivedBytes int // for its answers
 
 	news    sprintNews
@@ -78,15 +82,15 @@ type holder struct {
 	members     []string
 	hasBegun    bool
 	isAwaited   bool
-	unheard     *wave.Batch // its last batch, until the leader has the notes of that wave
+	unheard     *superstep.Batch // its last batch, until the leader has the notes of that superstep
 
-	votes, local uint64        // from its last answer
-	letters      []wave.Letter // for its next batch
+	votes, local uint64             // from its last answer
+	letters      []superstep.Letter // for its next batch
 }
 
-func (p *sprint) isRunning() bool { return p.stage == inWave || p.stage == betweenWaves }
+func (p *sprint) isRunning() bool { return p.stage == inSuperstep || p.stage == betweenSupersteps }
 
-// begin starts the first wave, unless a holder has no session yet.
+// begin starts the first superstep, unless a holder has no session yet.
 func (p *sprint) begin(s *scheduler.State, now time.Time) {
 	p.holders, p.holderOf, p.byWorker = nil, make([]*holder, len(p.Group)), map[string]*holder{}
 	for position, name := range p.Group {
@@ -102,18 +106,18 @@ func (p *sprint) begin(s *scheduler.State, now time.Time) {
 		h.members, p.holderOf[position] = append(h.members, name), h
 	}
 	p.roundBegan = now
-	p.sendWave(now)
+	p.sendSuperstep(now)
 }
 
-// sendWave starts the present wave on the workers that have calls in it. A worker without a stream
-// gets its batch when it connects.
-func (p *sprint) sendWave(now time.Time) {
-	p.stage, p.waveBegan = inWave, now
+// sendSuperstep starts the present superstep on the workers that have calls in it. A worker without
+// a stream gets its batch when it connects.
+func (p *sprint) sendSuperstep(now time.Time) {
+	p.stage, p.superstepBegan = inSuperstep, now
 	for _, h := range p.holders {
-		if p.place.Wave > 0 && h.local == 0 && len(h.letters) == 0 {
+		if p.place.Superstep > 0 && h.local == 0 && len(h.letters) == 0 {
 			continue
 		}
-		h.unheard = &wave.Batch{Place: p.place, Room: answerRoom, Letters: h.letters}
+		h.unheard = &superstep.Batch{Place: p.place, Room: answerRoom, Letters: h.letters}
 		if !h.hasBegun {
 			h.unheard.Members = h.members
 		}
@@ -126,13 +130,13 @@ func (p *sprint) sendWave(now time.Time) {
 	}
 }
 
-// awaits reports whether the sprint lacks the answer of a holder to a wave.
-func (p *sprint) awaits(h *holder, place wave.Place) bool {
-	return p.stage == inWave && h.isAwaited && place == p.place
+// awaits reports whether the sprint lacks the answer of a holder to a superstep.
+func (p *sprint) awaits(h *holder, place superstep.Place) bool {
+	return p.stage == inSuperstep && h.isAwaited && place == p.place
 }
 
 // takeAnswer continues the sprint with an awaited answer. size is the memory of that answer in bytes.
-func (p *sprint) takeAnswer(h *holder, a *wave.Answer, size int, now time.Time) {
+func (p *sprint) takeAnswer(h *holder, a *superstep.Answer, size int, now time.Time) {
 	if !p.isValid(h, a) {
 		p.lose("worker " + h.worker + " has sent an invalid answer")
 		return
@@ -143,8 +147,8 @@ func (p *sprint) takeAnswer(h *holder, a *wave.Answer, size int, now time.Time) 
 	}
 	h.isAwaited, h.votes, h.local = false, a.Votes, a.Local
 	p.exit = max(p.exit, a.Exit)
-	p.news.letters += min(a.Delivered, maxWaveLetters)
-	if !a.Exit.EndsWave() { // otherwise the worker keeps its notes for the reporting tasks
+	p.news.letters += min(a.Delivered, maxSuperstepLetters)
+	if !a.Exit.EndsSuperstep() { // otherwise the worker keeps its notes for the reporting tasks
 		h.unheard = nil
 		p.keepNotes(a.Notes)
 	}
@@ -154,18 +158,19 @@ func (p *sprint) takeAnswer(h *holder, a *wave.Answer, size int, now time.Time) 
 	}
 	p.awaited--
 	if p.awaited == 0 {
-		p.endWave(now)
+		p.endSuperstep(now)
 	}
 }
 
-// refuseAnswer ends the sprint in its present wave, because the memory has no space for an answer.
+// refuseAnswer ends the sprint in its present superstep, because the memory has no space for an
+// answer.
 func (p *sprint) refuseAnswer(now time.Time) {
-	p.exit = max(p.exit, wave.FullWave)
+	p.exit = max(p.exit, superstep.FullSuperstep)
 	p.end(now)
 }
 
 // isValid reports whether all letters, notes and votes in an answer come from the members on its worker.
-func (p *sprint) isValid(h *holder, a *wave.Answer) bool {
+func (p *sprint) isValid(h *holder, a *superstep.Answer) bool {
 	isInGroup := func(position int) bool { return position >= 0 && position < len(p.holderOf) }
 	isOwn := func(position int) bool { return isInGroup(position) && p.holderOf[position] == h }
 	for i := range a.Letters {
@@ -181,38 +186,39 @@ func (p *sprint) isValid(h *holder, a *wave.Answer) bool {
 	return a.Votes <= uint64(len(h.members))
 }
 
-// endWave follows the last answer of a wave with the next wave, the next round, or the end of the sprint.
-func (p *sprint) endWave(now time.Time) {
-	p.stage = betweenWaves
+// endSuperstep follows the last answer of a superstep with the next superstep, the next round, or
+// the end of the sprint.
+func (p *sprint) endSuperstep(now time.Time) {
+	p.stage = betweenSupersteps
 	p.table.release(&p.sentBytes)
 	var votes, letters uint64
 	copies := 0 // each stream encodes its batch
 	for _, h := range p.holders {
 		votes += h.votes
-		letters += min(h.local, maxWaveLetters+1) + uint64(len(h.letters))
-		copies += wave.SizeOf(h.letters)
+		letters += min(h.local, maxSuperstepLetters+1) + uint64(len(h.letters))
+		copies += superstep.SizeOf(h.letters)
 	}
-	delaysStop := p.Stops && now.Sub(p.roundBegan) >= longWave // only tasks can be cancelled
-	mustEnd := p.exit.EndsWave() || p.EndsWithWave || p.table.isHeld || p.place.Wave == lastWave || delaysStop
-	isLastRound := p.exit == wave.AfterRound || votes == uint64(len(p.Group)) || p.isDue(now)
+	delaysStop := p.Stops && now.Sub(p.roundBegan) >= longSuperstep // only tasks can be cancelled
+	mustEnd := p.exit.EndsSuperstep() || p.EndsWithSuperstep || p.table.isHeld || p.place.Superstep == lastSuperstep || delaysStop
+	isLastRound := p.exit == superstep.AfterRound || votes == uint64(len(p.Group)) || p.isDue(now)
 	switch {
 	case mustEnd, letters == 0 && isLastRound:
 		p.end(now)
 		return
 	case p.news.isBacklogged():
 		return
-	case letters > maxWaveLetters, !p.table.reserve(&p.sentBytes, copies):
+	case letters > maxSuperstepLetters, !p.table.reserve(&p.sentBytes, copies):
 		p.refuseAnswer(now)
 		return
 	case letters > 0:
-		p.place.Wave++
+		p.place.Superstep++
 		p.sentBytes, p.receivedBytes = p.sentBytes+p.receivedBytes, 0 // the letters point into the answers
 	default:
 		p.table.release(&p.receivedBytes)
 		p.news.slowest = max(p.news.slowest, now.Sub(p.roundBegan))
-		p.place.Round, p.place.Wave, p.roundBegan = p.place.Round+1, 0, now
+		p.place.Round, p.place.Superstep, p.roundBegan = p.place.Round+1, 0, now
 	}
-	p.sendWave(now)
+	p.sendSuperstep(now)
 }
 
 // isDue reports whether the present round must be the last one of the sprint.
@@ -220,23 +226,25 @@ func (p *sprint) isDue(now time.Time) bool {
 	return p.EndsWithRound || p.place.Round >= p.Last || p.table.logTimeAt(now) >= p.Until
 }
 
-// checkWave ends a wave that takes too long, and continues a sprint that waits for the log.
-func (p *sprint) checkWave(now time.Time) {
-	limit := longWave
+// checkSuperstep ends a superstep that takes too long, and continues a sprint that waits for the
+// log.
+func (p *sprint) checkSuperstep(now time.Time) {
+	limit := longSuperstep
 	if p.table.isHeld {
-		limit = heldWave
+		limit = heldSuperstep
 	}
 	switch {
-	case p.stage == inWave && now.Sub(p.waveBegan) >= limit:
+	case p.stage == inSuperstep && now.Sub(p.superstepBegan) >= limit:
 		p.end(now)
-	case p.stage == betweenWaves:
-		p.endWave(now)
+	case p.stage == betweenSupersteps:
+		p.endSuperstep(now)
 	}
 }
 
-// end gives the present wave back to the log. The workers learn that from their reporting tasks.
+// end gives the present superstep back to the log. The workers learn that from their reporting
+// tasks.
 func (p *sprint) end(now time.Time) {
-	e := &record.SprintEnd{Wave: p.place.Wave, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == wave.FullWave}
+	e := &record.SprintEnd{Superstep: p.place.Superstep, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == superstep.FullSuperstep}
 	for _, h := range p.holders {
 		if h.unheard != nil {
 			e.Unheard = append(e.Unheard, h.worker)

@@ -7,16 +7,16 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/wire"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler/record"
 )
 
-// maxLostReason is the greatest length of wave.Answer.Lost in a command, in characters.
+// maxLostReason is the greatest length of superstep.Answer.Lost in a command, in characters.
 const maxLostReason = 300
 
 // arrivingAnswer is the answer whose pieces a stream is receiving.
 type arrivingAnswer struct {
-	joiner    wave.Joiner
+	joiner    superstep.Joiner
 	isPartial bool // further pieces follow
 	isSkipped bool // the leader does not want them
 	reserved  int  // its part of the account; only this field needs the lock of the Roster
@@ -31,7 +31,7 @@ func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Tim
 	var out []record.Command
 	for _, piece := range pieces {
 		if piece.GetRest() > maxAnswer {
-			return out, wave.ErrPieces
+			return out, superstep.ErrPieces
 		}
 		if piece.GetRest() > 0 && !x.arriving.isPartial {
 			lock.Lock()
@@ -47,7 +47,7 @@ func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Tim
 		if whole == nil {
 			continue
 		}
-		a, err := wave.DecodeAnswer(whole)
+		a, err := superstep.DecodeAnswer(whole)
 		if err != nil {
 			return out, fmt.Errorf("the answer to a wave is invalid: %w", err)
 		}
@@ -75,7 +75,7 @@ func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
 // admitAnswer gets the first of several pieces. It reserves the memory for their answer, or lets the leader skip it.
 // It returns the command that this makes due, or nil.
 func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.AdvanceSprint {
-	place := wave.ReadPlace(wire.NewReader(first.Data))
+	place := superstep.ReadPlace(wire.NewReader(first.Data))
 	p, h := x.sprintOf(place.Sprint)
 	if p == nil || !p.awaits(h, place) {
 		x.arriving.isSkipped = true
@@ -103,7 +103,7 @@ func (x *Session) sprintOf(number uint64) (*sprint, *holder) {
 }
 
 // handleAnswer returns the command that an answer makes due, or nil.
-func (x *Session) handleAnswer(a *wave.Answer, size int, now time.Time) *record.AdvanceSprint {
+func (x *Session) handleAnswer(a *superstep.Answer, size int, now time.Time) *record.AdvanceSprint {
 	x.sprints.now = now
 	p, h := x.sprintOf(a.Sprint)
 	switch {

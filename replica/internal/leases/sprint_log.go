@@ -5,20 +5,20 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler/record"
 )
 
-// A sprint has at most one command on its way, and repeats that command after an error. So its notes reach
-// the journal once and in order, and before the end. If the log is slower than the output of the calls, the
-// next wave waits.
+// A sprint has at most one command on its way, and repeats that command after an error. So its
+// notes reach the journal once and in order, and before the end. If the log is slower than the
+// output of the calls, the next superstep waits.
 
 const (
 	// tellEvery is the time after which the log learns the round, the output and the values of a sprint.
 	tellEvery = 500 * time.Millisecond
 	// commandNoteBytes is the size of the notes in one command, unless a single note is larger.
 	commandNoteBytes = 256 << 10
-	// backlogNoteBytes is the size of the waiting notes from which no wave begins.
+	// backlogNoteBytes is the size of the waiting notes from which no superstep begins.
 	backlogNoteBytes = 4 * commandNoteBytes
 )
 
@@ -40,14 +40,14 @@ type sprintNews struct {
 
 func (n *sprintNews) isBacklogged() bool { return n.noteBytes >= backlogNoteBytes }
 
-func sizeOfNote(n record.SprintNote) int { return wave.Note{Outcome: n.Outcome}.Size() }
+func sizeOfNote(n record.SprintNote) int { return superstep.Note{Outcome: n.Outcome}.Size() }
 
 // keepNotes keeps the notes of an answer for the log. The memory of that answer includes them.
-func (p *sprint) keepNotes(notes []wave.Note) {
+func (p *sprint) keepNotes(notes []superstep.Note) {
 	n := &p.news
 	for _, note := range notes {
 		outcome := bytes.Clone(note.Outcome) // or it would keep the letters in memory
-		n.notes = append(n.notes, record.SprintNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Wave == 0, Outcome: outcome})
+		n.notes = append(n.notes, record.SprintNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Superstep == 0, Outcome: outcome})
 		n.noteBytes += note.Size()
 		p.receivedBytes -= note.Size()
 	}

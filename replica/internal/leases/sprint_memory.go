@@ -1,16 +1,16 @@
 package leases
 
-import "farm/internal/work/wave"
+import "farm/internal/work/superstep"
 
-// The leader counts the memory of all sprints together: the pieces of answers that are arriving, the decoded
-// answers, their letters until the next wave is answered, one encoding of each batch, and the notes that wait
-// for the log. What does not fit ends its sprint, and loses nothing. An answer names its size in its first
-// piece, so the leader can skip it without storing it.
+// The leader counts the memory of all sprints together: the pieces of answers that are arriving,
+// the decoded answers, their letters until the next superstep is answered, one encoding of each
+// batch, and the notes that wait for the log. What does not fit ends its sprint, and loses nothing.
+// An answer names its size in its first piece, so the leader can skip it without storing it.
 
 const (
 	// sprintMemory is the bound for all sprints.
 	sprintMemory = 256 << 20
-	// answerRoom is wave.Batch.Room.
+	// answerRoom is superstep.Batch.Room.
 	answerRoom = 64 << 20
 	// maxAnswer is the size of the largest valid answer.
 	maxAnswer = answerRoom + 1<<20
@@ -38,8 +38,8 @@ func (m *sprintAccount) release(part *int) {
 }
 
 // memoryOf returns the bytes that an answer needs after decoding. They include copies of its notes.
-func memoryOf(a *wave.Answer, encodedBytes int) int {
-	size := max(encodedBytes, wave.SizeOf(a.Letters)) + routedLetterBytes*len(a.Letters)
+func memoryOf(a *superstep.Answer, encodedBytes int) int {
+	size := max(encodedBytes, superstep.SizeOf(a.Letters)) + routedLetterBytes*len(a.Letters)
 	for _, n := range a.Notes {
 		size += n.Size()
 	}

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler/record"
 )
 
-// sprintScene is a leader with the loop "l" of nine rounds. Its members c0, c1 and c2 are on the workers w0, w1 and w2,
-// and its first sprint has sent the first wave of round 2. The tests answer for the workers.
+// sprintScene is a leader with the loop "l" of nine rounds. Its members c0, c1 and c2 are on the
+// workers w0, w1 and w2, and its first sprint has sent the first superstep of round 2. The tests
+// answer for the workers.
 type sprintScene struct {
 	*leader
 	workers  [3]*sprintWorker
@@ -24,7 +25,7 @@ type sprintScene struct {
 // sprintWorker records the batches on a stream, and the tasks that report a sprint.
 type sprintWorker struct {
 	session *Session
-	joiner  wave.Joiner
+	joiner  superstep.Joiner
 	sent    []string
 }
 
@@ -34,12 +35,12 @@ func (w *sprintWorker) Push(i *api.Instruction) {
 	if i.GetAssign().GetStep().GetReportsSprint() != 0 {
 		w.sent = append(w.sent, "report")
 	}
-	whole, _ := w.joiner.Add(i.GetPiece().GetData(), i.GetPiece().GetRest(), wave.MaxBytes)
-	b, err := wave.DecodeBatch(whole)
+	whole, _ := w.joiner.Add(i.GetPiece().GetData(), i.GetPiece().GetRest(), superstep.MaxBytes)
+	b, err := superstep.DecodeBatch(whole)
 	if err != nil {
 		return
 	}
-	text := fmt.Sprintf("%s %d.%d", [...]string{"run", "end", "abandon", "repeat"}[b.Order], b.Round, b.Wave)
+	text := fmt.Sprintf("%s %d.%d", [...]string{"run", "end", "abandon", "repeat"}[b.Order], b.Round, b.Superstep)
 	for _, name := range b.Members {
 		text += " " + name
 	}
@@ -97,20 +98,20 @@ func (s *sprintScene) succeed() {
 }
 
 // letters returns one letter for each word. "12x" goes from position 1 to position 2.
-func letters(words string) (list []wave.Letter) {
+func letters(words string) (list []superstep.Letter) {
 	for _, word := range strings.Fields(words) {
-		list = append(list, wave.Letter{From: int(word[0] - '0'), To: int(word[1] - '0'), Call: word})
+		list = append(list, superstep.Letter{From: int(word[0] - '0'), To: int(word[1] - '0'), Call: word})
 	}
 	return list
 }
 
-// pieces returns an answer as it travels. It names the present wave, unless it has another.
-func (s *sprintScene) pieces(a wave.Answer) (list []*api.WavePiece) {
+// pieces returns an answer as it travels. It names the present superstep, unless it has another.
+func (s *sprintScene) pieces(a superstep.Answer) (list []*api.WavePiece) {
 	if p := s.r.sprints.byNumber[s.number]; p != nil && a.Round == 0 {
 		a.Place = p.place
 	}
 	a.Sprint = s.number
-	for data, rest := range wave.Pieces(a.Encode()) {
+	for data, rest := range superstep.Pieces(a.Encode()) {
 		list = append(list, &api.WavePiece{Data: data, Rest: rest})
 	}
 	return list
@@ -125,17 +126,17 @@ func (s *sprintScene) receive(worker int, pieces ...*api.WavePiece) {
 	s.commands = append(s.commands, commands...)
 }
 
-func (s *sprintScene) answer(worker int, a wave.Answer) {
+func (s *sprintScene) answer(worker int, a superstep.Answer) {
 	s.t.Helper()
 	s.receive(worker, s.pieces(a)...)
 }
 
 // answerAll answers for all workers. Only w0 has something to say.
-func (s *sprintScene) answerAll(a wave.Answer) {
+func (s *sprintScene) answerAll(a superstep.Answer) {
 	s.t.Helper()
 	s.answer(0, a)
-	s.answer(1, wave.Answer{})
-	s.answer(2, wave.Answer{})
+	s.answer(1, superstep.Answer{})
+	s.answer(2, superstep.Answer{})
 }
 
 // review keeps the commands of sprints. The workers are never silent.

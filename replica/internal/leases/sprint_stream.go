@@ -4,20 +4,21 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler/record"
 )
 
-// batchLink is a Link that encodes batches itself, so that large ones do not hold up the Roster. Later
-// instructions may pass a batch that runs a wave, but not the end of a sprint. Nobody changes a batch.
-type batchLink interface{ PushBatch(*wave.Batch) }
+// batchLink is a Link that encodes batches itself, so that large ones do not hold up the Roster.
+// Later instructions may pass a batch that runs a superstep, but not the end of a sprint. Nobody
+// changes a batch.
+type batchLink interface{ PushBatch(*superstep.Batch) }
 
-func (x *Session) sendBatch(b *wave.Batch) {
+func (x *Session) sendBatch(b *superstep.Batch) {
 	if link, ok := x.link.(batchLink); ok {
 		link.PushBatch(b)
 		return
 	}
-	for data, rest := range wave.Pieces(b.Encode()) {
+	for data, rest := range superstep.Pieces(b.Encode()) {
 		x.link.Push(&api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: data, Rest: rest}}})
 	}
 }
@@ -31,7 +32,7 @@ func (x *Session) repeatBatches(now time.Time) {
 			continue
 		}
 		repeated := *h.unheard
-		repeated.Order = wave.Repeat
+		repeated.Order = superstep.Repeat
 		x.sendBatch(&repeated)
 		if p.isRunning() {
 			p.end(now)
@@ -39,9 +40,9 @@ func (x *Session) repeatBatches(now time.Time) {
 	}
 }
 
-// tellEnd tells a worker that a sprint has ended. It does so once on each stream, before the first task that
-// reports the sprint. The last wave comes from the state, so a new leader can tell it too, and no worker hears
-// of an end that the log lacks.
+// tellEnd tells a worker that a sprint has ended. It does so once on each stream, before the first
+// task that reports the sprint. The last superstep comes from the state, so a new leader can tell
+// it too, and no worker hears of an end that the log lacks.
 func (x *Session) tellEnd(d record.Draft, round uint64) {
 	p := x.sprints.find(d.ReportsSprint)
 	p.Number, p.stage = d.ReportsSprint, ended
@@ -49,6 +50,6 @@ func (x *Session) tellEnd(d record.Draft, round uint64) {
 		return
 	}
 	p.toldEnd[x] = true
-	last := wave.Place{Sprint: d.ReportsSprint, Round: round, Wave: d.LastWave}
-	x.sendBatch(&wave.Batch{Place: last, Order: wave.End, Unheard: d.Unheard})
+	last := superstep.Place{Sprint: d.ReportsSprint, Round: round, Superstep: d.LastSuperstep}
+	x.sendBatch(&superstep.Batch{Place: last, Order: superstep.End, Unheard: d.Unheard})
 }

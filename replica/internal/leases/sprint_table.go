@@ -5,17 +5,18 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
-// Only the leader knows the present wave of a sprint, so a new leader cannot continue it. A leader that
-// hands over therefore first ends its running sprints. Their loops open new sprints, but this leader sends
-// them no wave. The next leader finds these sprints in the state, sees no progress, and starts them.
+// Only the leader knows the present superstep of a sprint, so a new leader cannot continue it. A
+// leader that hands over therefore first ends its running sprints. Their loops open new sprints,
+// but this leader sends them no superstep. The next leader finds these sprints in the state, sees
+// no progress, and starts them.
 //
-// After a crash, the state can also show no progress although some waves have run. The workers then refuse
-// the first wave of the new leader, and the stretch is lost.
+// After a crash, the state can also show no progress although some supersteps have run. The workers
+// then refuse the first superstep of the new leader, and the stretch is lost.
 
 // sprintTable has the sprints of one leadership.
 type sprintTable struct {
@@ -60,7 +61,7 @@ func (t *sprintTable) follow(s *scheduler.State) {
 		p := t.find(info.Number)
 		p.SprintInfo = info
 		if p.stage == awaitingWorkers {
-			p.place = wave.Place{Sprint: info.Number, Round: info.Round}
+			p.place = superstep.Place{Sprint: info.Number, Round: info.Round}
 			p.news.serial, p.news.round, p.news.toldAt = info.Told, info.Round, t.now
 		}
 		switch {
@@ -105,7 +106,7 @@ func (t *sprintTable) drop(number uint64) {
 	}
 	for _, worker := range slices.Sorted(maps.Keys(t.sessions)) {
 		if x := t.sessions[worker]; p.byWorker[worker] != nil || p.toldEnd[x] {
-			x.sendBatch(&wave.Batch{Place: wave.Place{Sprint: number}, Order: wave.Abandon})
+			x.sendBatch(&superstep.Batch{Place: superstep.Place{Sprint: number}, Order: superstep.Abandon})
 		}
 	}
 	t.forget(p)
@@ -120,7 +121,7 @@ func (t *sprintTable) review(s *scheduler.State, now time.Time, logTime int64) [
 
 func (t *sprintTable) advance() (out []record.Command) {
 	for _, p := range t.all() {
-		p.checkWave(t.now)
+		p.checkSuperstep(t.now)
 		if c := p.nextCommand(t.now); c != nil {
 			out = append(out, c)
 		}
@@ -132,8 +133,8 @@ func (t *sprintTable) advance() (out []record.Command) {
 // sprint with much output go on without waiting for the next review.
 func (r *Roster) SprintCommands() []record.Command { return r.sprints.advance() }
 
-// HoldSprints ends each sprint after its present wave, and lets no new sprint begin. A call with false ends
-// the hold, and so does a change of the leadership.
+// HoldSprints ends each sprint after its present superstep, and lets no new sprint begin. A call
+// with false ends the hold, and so does a change of the leadership.
 func (r *Roster) HoldSprints(hold bool) { r.sprints.isHeld = hold }
 
 // RunsSprints reports whether the end of this leadership would lose the rounds of a sprint.

@@ -12,22 +12,22 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler/record"
 )
 
 func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
 	s := newSprintScene(t)
-	s.answer(0, wave.Answer{Letters: letters("01a 02b 01c")})
-	s.answer(2, wave.Answer{Letters: letters("21d")})
+	s.answer(0, superstep.Answer{Letters: letters("01a 02b 01c")})
+	s.answer(2, superstep.Answer{Letters: letters("21d")})
 	s.wantSent("| |")
-	s.answer(1, wave.Answer{})
+	s.answer(1, superstep.Answer{})
 	s.wantSent("| run 2.1 01a 01c 21d | run 2.1 02b")
-	s.answer(1, wave.Answer{Delivered: 3})
-	s.answer(2, wave.Answer{Delivered: 1, Local: 1})
+	s.answer(1, superstep.Answer{Delivered: 3})
+	s.answer(2, superstep.Answer{Delivered: 1, Local: 1})
 	s.wantSent("| | run 2.2")
 	s.now = s.now.Add(tellEvery - 1)
-	s.answer(2, wave.Answer{Delivered: 1})
+	s.answer(2, superstep.Answer{Delivered: 1})
 	s.wantSent("run 3.0 | run 3.0 | run 3.0")
 	if len(s.commands) > 0 || s.r.sprints.used > 100 {
 		t.Fatalf("it has %d bytes, and proposes %+v", s.r.sprints.used, s.commands)
@@ -43,23 +43,23 @@ func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
 }
 
 func TestSprintEndsWithItsRound(t *testing.T) {
-	order := func(c record.Command) func(*sprintScene) wave.Answer {
-		return func(s *sprintScene) wave.Answer {
+	order := func(c record.Command) func(*sprintScene) superstep.Answer {
+		return func(s *sprintScene) superstep.Answer {
 			s.step(c)
 			s.review()
-			return wave.Answer{}
+			return superstep.Answer{}
 		}
 	}
-	for name, cause := range map[string]func(*sprintScene) wave.Answer{
+	for name, cause := range map[string]func(*sprintScene) superstep.Answer{
 		"stop":       order(&record.ChangeStep{ID: "l", Change: record.StopStep}),
 		"drain":      order(&record.DrainWorker{Worker: "w1", Drain: true}),
 		"other work": order(&record.Submit{ID: "read", Namespace: "c1", Kind: record.Run}),
 		"last round": order(&record.OpenStep{ID: "l", Group: []string{"c0", "c1", "c2"}, Rounds: 2, StoreEvery: int64(time.Minute),
 			Task: &record.Submit{Kind: record.Run}}),
-		"wish of a worker": func(*sprintScene) wave.Answer { return wave.Answer{Exit: wave.AfterRound} },
-		"interval": func(s *sprintScene) wave.Answer {
+		"wish of a worker": func(*sprintScene) superstep.Answer { return superstep.Answer{Exit: superstep.AfterRound} },
+		"interval": func(s *sprintScene) superstep.Answer {
 			s.now = s.now.Add(time.Minute) // without a review or a log entry
-			return wave.Answer{}
+			return superstep.Answer{}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestSprintEndsWithItsRound(t *testing.T) {
 			a.Letters = letters("01a")
 			s.answerAll(a)
 			s.wantSent("| run 2.1 01a |")
-			s.answer(1, wave.Answer{})
+			s.answer(1, superstep.Answer{})
 			s.wantEnd("2.1", "")
 		})
 	}
@@ -76,44 +76,44 @@ func TestSprintEndsWithItsRound(t *testing.T) {
 
 func TestOnlyAllVotesOfOneRoundEndASprint(t *testing.T) {
 	s := newSprintScene(t)
-	s.answerAll(wave.Answer{Votes: 1})
-	s.answer(0, wave.Answer{})
-	s.answer(1, wave.Answer{Votes: 1})
-	s.answer(2, wave.Answer{Votes: 1})
-	s.answer(0, wave.Answer{Local: 1})
-	s.answer(1, wave.Answer{Votes: 1})
-	s.answer(2, wave.Answer{Votes: 1})
-	s.answer(0, wave.Answer{Votes: 1})
+	s.answerAll(superstep.Answer{Votes: 1})
+	s.answer(0, superstep.Answer{})
+	s.answer(1, superstep.Answer{Votes: 1})
+	s.answer(2, superstep.Answer{Votes: 1})
+	s.answer(0, superstep.Answer{Local: 1})
+	s.answer(1, superstep.Answer{Votes: 1})
+	s.answer(2, superstep.Answer{Votes: 1})
+	s.answer(0, superstep.Answer{Votes: 1})
 	s.wantEnd("4.1", "")
 }
 
-func TestSprintEndsWithItsWave(t *testing.T) {
-	large := wave.Letter{To: 1, Inputs: [][]byte{make([]byte, 600<<10)}}
-	broadcast := []wave.Letter{large, {To: 2, Inputs: large.Inputs}}
+func TestSprintEndsWithItsSuperstep(t *testing.T) {
+	large := superstep.Letter{To: 1, Inputs: [][]byte{make([]byte, 600<<10)}}
+	broadcast := []superstep.Letter{large, {To: 2, Inputs: large.Inputs}}
 	limit := func(bytes int) func(*sprintScene) { return func(s *sprintScene) { s.r.sprints.limit = bytes } }
 	for name, row := range map[string]struct {
 		prepare func(*sprintScene)
-		answer  wave.Answer // the last one, of w0
+		answer  superstep.Answer // the last one, of w0
 		unheard string
 		isFull  bool
 	}{
-		"failure":       {answer: wave.Answer{Exit: wave.Failure}, unheard: "0"},
-		"other subtask": {answer: wave.Answer{Exit: wave.OtherSubtask}, unheard: "0"},
-		"full answer":   {answer: wave.Answer{Exit: wave.FullWave}, unheard: "0", isFull: true},
-		"many letters":  {answer: wave.Answer{Local: maxWaveLetters}, isFull: true},
-		"absurd count":  {answer: wave.Answer{Local: 1<<64 - 1}, isFull: true},
+		"failure":       {answer: superstep.Answer{Exit: superstep.Failure}, unheard: "0"},
+		"other subtask": {answer: superstep.Answer{Exit: superstep.OtherSubtask}, unheard: "0"},
+		"full answer":   {answer: superstep.Answer{Exit: superstep.FullSuperstep}, unheard: "0", isFull: true},
+		"many letters":  {answer: superstep.Answer{Local: maxSuperstepLetters}, isFull: true},
+		"absurd count":  {answer: superstep.Answer{Local: 1<<64 - 1}, isFull: true},
 		"hand-over":     {prepare: func(s *sprintScene) { s.r.HoldSprints(true) }},
 		"limit of a queue": {prepare: func(s *sprintScene) {
 			s.step(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))})
 			s.review()
 		}},
-		"no memory for an answer":  {prepare: limit(500 << 10), answer: wave.Answer{Letters: broadcast}, unheard: "0", isFull: true},
-		"no memory for its copies": {prepare: limit(1500 << 10), answer: wave.Answer{Letters: broadcast}, isFull: true},
+		"no memory for an answer":  {prepare: limit(500 << 10), answer: superstep.Answer{Letters: broadcast}, unheard: "0", isFull: true},
+		"no memory for its copies": {prepare: limit(1500 << 10), answer: superstep.Answer{Letters: broadcast}, isFull: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSprintScene(t)
-			s.answer(1, wave.Answer{Letters: letters("12a")})
-			s.answer(2, wave.Answer{})
+			s.answer(1, superstep.Answer{Letters: letters("12a")})
+			s.answer(2, superstep.Answer{})
 			if row.prepare != nil {
 				row.prepare(s)
 			}
@@ -128,31 +128,32 @@ func TestSprintEndsWithItsWave(t *testing.T) {
 
 func TestEndlessExchangeReturnsToTheLog(t *testing.T) {
 	s := newSprintScene(t)
-	s.answerAll(wave.Answer{Local: 1})
-	s.r.sprints.byNumber[s.number].place.Wave = lastWave - 1
-	s.answer(0, wave.Answer{Local: 1})
-	s.answer(0, wave.Answer{Local: 1})
+	s.answerAll(superstep.Answer{Local: 1})
+	s.r.sprints.byNumber[s.number].place.Superstep = lastSuperstep - 1
+	s.answer(0, superstep.Answer{Local: 1})
+	s.answer(0, superstep.Answer{Local: 1})
 	s.wantEnd(fmt.Sprint("2.", record.MaxMessageDepth-1), "")
 }
 
-// Each wave is short, so without this rule the round would have no task that a person could cancel.
+// Each superstep is short, so without this rule the round would have no task that a person could
+// cancel.
 func TestLongRoundOfAStoppedLoopReturnsToTheLog(t *testing.T) {
 	s := newSprintScene(t)
-	s.answerAll(wave.Answer{Local: 1})
+	s.answerAll(superstep.Answer{Local: 1})
 	for range 2 {
-		s.wait(longWave - 1)
-		s.answer(0, wave.Answer{Local: 1})
+		s.wait(longSuperstep - 1)
+		s.answer(0, superstep.Answer{Local: 1})
 	}
 	s.wantSent("run 2.1, run 2.2, run 2.3 | |")
 	s.step(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.review()
-	s.answer(0, wave.Answer{Local: 1})
+	s.answer(0, superstep.Answer{Local: 1})
 	s.wantEnd("2.3", "")
 }
 
-func noteWith(text string) wave.Note {
+func noteWith(text string) superstep.Note {
 	outcome, _ := proto.Marshal(&api.Outcome{Stdout: []byte(text)})
-	return wave.Note{Outcome: outcome}
+	return superstep.Note{Outcome: outcome}
 }
 
 // output returns the first letter of each entry in the journal.
@@ -169,19 +170,19 @@ func (s *sprintScene) output() (text string) {
 	}
 }
 
-func TestLongWaveReturnsToTheLog(t *testing.T) {
-	for isHeld, limit := range map[bool]time.Duration{false: longWave, true: heldWave} {
+func TestLongSuperstepReturnsToTheLog(t *testing.T) {
+	for isHeld, limit := range map[bool]time.Duration{false: longSuperstep, true: heldSuperstep} {
 		s := newSprintScene(t)
 		s.wait(limit - 1)
-		s.answerAll(wave.Answer{Letters: letters("01a 02b")})
-		s.answer(2, wave.Answer{})
+		s.answerAll(superstep.Answer{Letters: letters("01a 02b")})
+		s.answer(2, superstep.Answer{})
 		s.r.HoldSprints(isHeld)
 		s.wait(limit - 1)
 		if c := s.commit(); c != nil && c.End != nil {
 			t.Fatal("it ends early")
 		}
 		s.wait(1)
-		s.answer(1, wave.Answer{Letters: letters("10c"), Notes: []wave.Note{{Position: 1, Outcome: noteWith("late").Outcome}}})
+		s.answer(1, superstep.Answer{Letters: letters("10c"), Notes: []superstep.Note{{Position: 1, Outcome: noteWith("late").Outcome}}})
 		s.wantSent("| run 2.1 01a | run 2.1 02b")
 		if end := s.wantEnd("2.1", "1"); end.Elapsed != int64(2*limit-1) || s.output() != "" {
 			t.Errorf("the end is %+v, and the output %q", end, s.output())
@@ -193,8 +194,8 @@ func TestAnswerBeyondTheMemoryIsSkippedFromItsFirstPiece(t *testing.T) {
 	s := newSprintScene(t)
 	s.r.sprints.limit = 4 << 20
 	body := [][]byte{make([]byte, 5<<19)}
-	first := s.pieces(wave.Answer{Letters: []wave.Letter{{From: 0, To: 2, Inputs: body}}})
-	second := s.pieces(wave.Answer{Letters: []wave.Letter{{From: 1, To: 2, Inputs: body}}})
+	first := s.pieces(superstep.Answer{Letters: []superstep.Letter{{From: 0, To: 2, Inputs: body}}})
+	second := s.pieces(superstep.Answer{Letters: []superstep.Letter{{From: 1, To: 2, Inputs: body}}})
 	s.receive(0, first[0])
 	s.receive(1, second[0])
 	if used := s.r.sprints.used; used < len(body[0]) || used > 3<<20 || s.r.sprints.byNumber[s.number].isRunning() {
@@ -212,12 +213,12 @@ func TestAnswerBeyondTheMemoryIsSkippedFromItsFirstPiece(t *testing.T) {
 func TestLettersCountUntilTheirReceiversHaveAnswered(t *testing.T) {
 	const size = 3 << 20
 	s := newSprintScene(t)
-	s.answerAll(wave.Answer{Letters: []wave.Letter{{To: 1, Call: "a", Inputs: [][]byte{make([]byte, size)}}}})
+	s.answerAll(superstep.Answer{Letters: []superstep.Letter{{To: 1, Call: "a", Inputs: [][]byte{make([]byte, size)}}}})
 	s.wantSent("| run 2.1 a |")
 	if used := s.r.sprints.used; used < 2*size || used > 2*size+1000 {
 		t.Errorf("it counts %d bytes for the answer and the batch", used)
 	}
-	s.answer(1, wave.Answer{})
+	s.answer(1, superstep.Answer{})
 	if used := s.r.sprints.used; used != 0 {
 		t.Errorf("it counts %d bytes after the round", used)
 	}
@@ -235,20 +236,20 @@ func TestInvalidPiecesEndTheStream(t *testing.T) {
 func TestDoubtfulAnswerLosesTheStretch(t *testing.T) {
 	const invalid, outOfTurn = "w0 has sent an invalid answer", "w0 has answered a wave out of turn"
 	for name, row := range map[string]struct {
-		answers []wave.Answer
+		answers []superstep.Answer
 		cause   string
 	}{
-		"lost draft":      {[]wave.Answer{{}, {Lost: "killed"}}, "w0 has lost the variables of the loop: killed"},
-		"second answer":   {[]wave.Answer{{}, {}}, outOfTurn},
-		"other round":     {[]wave.Answer{{Place: wave.Place{Round: 3}}}, outOfTurn},
-		"other wave":      {[]wave.Answer{{Place: wave.Place{Round: 2, Wave: 1}}}, outOfTurn},
-		"foreign sender":  {[]wave.Answer{{Letters: letters("12a")}}, invalid},
-		"no sender":       {[]wave.Answer{{Letters: []wave.Letter{{From: -1, To: 1}}}}, invalid},
-		"no receiver":     {[]wave.Answer{{Letters: letters("03a")}}, invalid},
-		"own receiver":    {[]wave.Answer{{Letters: letters("00a")}}, invalid},
-		"foreign note":    {[]wave.Answer{{Notes: []wave.Note{{Position: 1}}}}, invalid},
-		"oversized note":  {[]wave.Answer{{Notes: []wave.Note{{Outcome: make([]byte, record.MaxOutcome+1)}}}}, invalid},
-		"too many voters": {[]wave.Answer{{Votes: 2}}, invalid},
+		"lost draft":      {[]superstep.Answer{{}, {Lost: "killed"}}, "w0 has lost the variables of the loop: killed"},
+		"second answer":   {[]superstep.Answer{{}, {}}, outOfTurn},
+		"other round":     {[]superstep.Answer{{Place: superstep.Place{Round: 3}}}, outOfTurn},
+		"other wave":      {[]superstep.Answer{{Place: superstep.Place{Round: 2, Superstep: 1}}}, outOfTurn},
+		"foreign sender":  {[]superstep.Answer{{Letters: letters("12a")}}, invalid},
+		"no sender":       {[]superstep.Answer{{Letters: []superstep.Letter{{From: -1, To: 1}}}}, invalid},
+		"no receiver":     {[]superstep.Answer{{Letters: letters("03a")}}, invalid},
+		"own receiver":    {[]superstep.Answer{{Letters: letters("00a")}}, invalid},
+		"foreign note":    {[]superstep.Answer{{Notes: []superstep.Note{{Position: 1}}}}, invalid},
+		"oversized note":  {[]superstep.Answer{{Notes: []superstep.Note{{Outcome: make([]byte, record.MaxOutcome+1)}}}}, invalid},
+		"too many voters": {[]superstep.Answer{{Votes: 2}}, invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSprintScene(t)
@@ -271,7 +272,7 @@ func TestLostWorkerLosesTheSprint(t *testing.T) {
 func TestFailedReportAbandonsTheCallsOfOtherWorkers(t *testing.T) {
 	for _, hasNewLeader := range []bool{false, true} {
 		s := newSprintScene(t)
-		s.wait(longWave)
+		s.wait(longSuperstep)
 		s.commit()
 		if hasNewLeader {
 			s.changeLeader()
@@ -287,7 +288,7 @@ func TestFailedReportAbandonsTheCallsOfOtherWorkers(t *testing.T) {
 
 func TestEachStreamHearsTheEndOnce(t *testing.T) {
 	s := newSprintScene(t)
-	s.answerAll(wave.Answer{Exit: wave.AfterRound})
+	s.answerAll(superstep.Answer{Exit: superstep.AfterRound})
 	s.commit()
 	s.takeSent()
 	task := s.s.Head("c0")
@@ -298,22 +299,22 @@ func TestEachStreamHearsTheEndOnce(t *testing.T) {
 func TestBrokenStreamCostsNoRound(t *testing.T) {
 	t.Run("between two batches", func(t *testing.T) {
 		s := newSprintScene(t)
-		s.answer(0, wave.Answer{})
+		s.answer(0, superstep.Answer{})
 		old := s.workers[0]
 		s.connect(0)
 		s.workers[0], old = old, s.workers[0]
-		s.answer(0, wave.Answer{Lost: "on the old stream"})
+		s.answer(0, superstep.Answer{Lost: "on the old stream"})
 		s.workers[0] = old
-		s.answer(1, wave.Answer{})
-		s.answer(2, wave.Answer{})
+		s.answer(1, superstep.Answer{})
+		s.answer(2, superstep.Answer{})
 		s.wantSent("run 3.0 | run 3.0 | run 3.0")
 	})
 	t.Run("before a batch", func(t *testing.T) {
 		s := newSprintScene(t)
-		s.answer(1, wave.Answer{})
+		s.answer(1, superstep.Answer{})
 		s.workers[1].session.StreamBroke(s.now)
-		s.answer(0, wave.Answer{Letters: letters("01a")})
-		s.answer(2, wave.Answer{})
+		s.answer(0, superstep.Answer{Letters: letters("01a")})
+		s.answer(2, superstep.Answer{})
 		s.wantSent("| |")
 		s.connect(1)
 		s.wantSent("| repeat 2.1 01a |")
@@ -322,8 +323,8 @@ func TestBrokenStreamCostsNoRound(t *testing.T) {
 	})
 	t.Run("after the end", func(t *testing.T) {
 		s := newSprintScene(t)
-		s.answer(0, wave.Answer{})
-		s.wait(longWave)
+		s.answer(0, superstep.Answer{})
+		s.wait(longSuperstep)
 		s.commit()
 		s.takeSent()
 		s.connect(0)
@@ -335,7 +336,7 @@ func TestBrokenStreamCostsNoRound(t *testing.T) {
 func TestNewLeaderMeetsASprint(t *testing.T) {
 	t.Run("with progress", func(t *testing.T) {
 		s := newSprintScene(t)
-		s.answerAll(wave.Answer{})
+		s.answerAll(superstep.Answer{})
 		s.wait(tellEvery)
 		s.commit()
 		s.changeLeader()
@@ -344,7 +345,7 @@ func TestNewLeaderMeetsASprint(t *testing.T) {
 	})
 	t.Run("after its end", func(t *testing.T) {
 		s := newSprintScene(t)
-		s.answerAll(wave.Answer{Exit: wave.OtherSubtask})
+		s.answerAll(superstep.Answer{Exit: superstep.OtherSubtask})
 		s.commit()
 		s.changeLeader()
 		s.wantSent("end 2.0 unheard, report | end 2.0, report | end 2.0, report")
@@ -353,7 +354,7 @@ func TestNewLeaderMeetsASprint(t *testing.T) {
 		s := newOpeningScene(t)
 		s.r.HoldSprints(true)
 		s.succeed()
-		s.wait(longWave)
+		s.wait(longSuperstep)
 		s.wantSent("| |")
 		if s.r.RunsSprints() || len(s.commands) > 0 {
 			t.Fatalf("the leader cannot hand over, and proposes %v", s.commands)
@@ -367,7 +368,7 @@ func TestHandOverWaitsUntilTheLogHasTheEnd(t *testing.T) {
 	s := newSprintScene(t)
 	s.r.HoldSprints(true)
 	before := s.r.RunsSprints()
-	s.answerAll(wave.Answer{})
+	s.answerAll(superstep.Answer{})
 	proposed := s.r.RunsSprints()
 	s.commit()
 	if after := s.r.RunsSprints(); !before || !proposed || after {
@@ -378,10 +379,10 @@ func TestHandOverWaitsUntilTheLogHasTheEnd(t *testing.T) {
 func TestCommandIsRepeatedAfterAnError(t *testing.T) {
 	for _, isApplied := range []bool{false, true} {
 		s := newSprintScene(t)
-		s.answerAll(wave.Answer{Notes: []wave.Note{noteWith("a")}})
+		s.answerAll(superstep.Answer{Notes: []superstep.Note{noteWith("a")}})
 		s.wait(tellEvery)
 		c := s.commands[0]
-		s.answerAll(wave.Answer{Notes: []wave.Note{noteWith("b")}, Exit: wave.AfterRound})
+		s.answerAll(superstep.Answer{Notes: []superstep.Note{noteWith("b")}, Exit: superstep.AfterRound})
 		if len(s.commands) != 1 {
 			t.Fatalf("%d commands are on their way", len(s.commands))
 		}
@@ -398,13 +399,13 @@ func TestCommandIsRepeatedAfterAnError(t *testing.T) {
 	}
 }
 
-func TestWavesWaitForTheLogToTakeTheirOutput(t *testing.T) {
+func TestSuperstepsWaitForTheLogToTakeTheirOutput(t *testing.T) {
 	s := newSprintScene(t)
-	var notes []wave.Note
+	var notes []superstep.Note
 	for _, letter := range "abcdef" {
 		notes = append(notes, noteWith(strings.Repeat(string(letter), 200<<10)))
 	}
-	s.answerAll(wave.Answer{Notes: notes})
+	s.answerAll(superstep.Answer{Notes: notes})
 	s.review()
 	s.wantSent("| |")
 	if c := s.commands[0].(*record.AdvanceSprint); len(s.commands) != 1 || len(c.Notes) != 1 {
@@ -412,7 +413,7 @@ func TestWavesWaitForTheLogToTakeTheirOutput(t *testing.T) {
 	}
 	s.commit()
 	s.wantSent("run 3.0 | run 3.0 | run 3.0")
-	s.answerAll(wave.Answer{Notes: slices.Clone(notes[:2]), Exit: wave.AfterRound})
+	s.answerAll(superstep.Answer{Notes: slices.Clone(notes[:2]), Exit: superstep.AfterRound})
 	s.wantEnd("3.0", "")
 	if got := s.output(); got != "abcdefab" {
 		t.Errorf("the output is %q", got)

@@ -7,14 +7,16 @@
 //	make sim SECONDS=60 SEED=1
 //	go run ./replica/internal/sim/simulate replica/internal/sim/testdata/held-not-begun.txt
 //
-// There are four kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
-// deployed methods, and an operator who deploys, rolls back, retries, cancels, pauses, removes and restores.
-// Search.Steps selects steps and loops, whose users cancel, stop, continue, resume, undo and remove them.
-// Search.Pipelines selects chains, joins and reductions of jobs, which fail, are cancelled, retried, edited and removed, and expire.
-// An event can wait for a wave of a loop (moments.go), so tests can let each planned end meet each wave.
-// In the first three kinds an operator follows the advice in the status, in refusals and in remarks.
-// A third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and portions.
-// Each farm begins at the feature level of the last release, and most rise to the newest level.
+// There are four kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects
+// selects the calls of deployed methods, and an operator who deploys, rolls back, retries, cancels,
+// pauses, removes and restores. Search.Steps selects steps and loops, whose users cancel, stop,
+// continue, resume, undo and remove them. Search.Pipelines selects chains, joins and reductions of
+// jobs, which fail, are cancelled, retried, edited and removed, and expire. An event can wait for a
+// superstep of a loop (moments.go), so tests can let each planned end meet each superstep. In the
+// first three kinds an operator follows the advice in the status, in refusals and in remarks. A
+// third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and
+// portions. Each farm begins at the feature level of the last release, and most rise to the newest
+// level.
 //
 // # Real code and models
 //
@@ -120,7 +122,7 @@
 //	          same total of random transfers; no other task runs in a member between two stores; a planned
 //	          end costs no stretch. Two thirds of these loops sprint, and faults follow their batches
 //	finished  without a crash, no worker begins a round again that all members have finished, whichever planned
-//	          end meets whichever wave; an urgent task waits only for the present round and a store
+//	          end meets whichever superstep; an urgent task waits only for the present round and a store
 //	effect    a timer, a request, or a task with a chosen ID or a unique key happens exactly once if its call
 //	          is stored, and otherwise never
 //	failure   a loop whose call has failed in round N shows round N-1, and repeats round N only for a retry

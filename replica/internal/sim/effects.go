@@ -41,8 +41,8 @@ const (
 	atEffect = "effect"
 )
 
-// selfCancelRound has a removal that cancels a message of the same wave, which its member has sent to itself.
-// No stretch can withhold that, so the loop repeats the round as an ordinary one.
+// selfCancelRound has a removal that cancels a message of the same superstep, which its member has
+// sent to itself. No stretch can withhold that, so the loop repeats the round as an ordinary one.
 const selfCancelRound = 20
 
 // removalMark follows a deed in deedsIn whose call removes its member.
@@ -58,7 +58,7 @@ func (p *Plan) removingDeed(round, position, size int) string {
 		return fmt.Sprint(opTurn, round)
 	case round%11 == 0 && !isGreeted, round == selfCancelRound && isGreeted:
 		return fmt.Sprint(opPay, round)
-	case round%8 == 0 && isGreeted: // further greetings follow in that wave
+	case round%8 == 0 && isGreeted: // further greetings follow in that superstep
 		return fmt.Sprint(opGreet, round, "by0")
 	}
 	return ""

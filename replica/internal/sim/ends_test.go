@@ -87,8 +87,8 @@ var plannedEnds = []struct {
 		300ms leave who=w2 for=12s when=$`},
 }
 
-// The moments of the ends. A sprint ends in round 6 with undelivered messages, and the next one opens
-// on its drafts. Round 9 stores between two waves.
+// The moments of the ends. A sprint ends in round 6 with undelivered messages, and the next one
+// opens on its drafts. Round 9 stores between two supersteps.
 var (
 	earlyMoments = []string{"opening@2", "sprinted-part@2", "drafted-part@2"}
 	lateMoments  = []string{"report@6", "opening@7", "sprinted-part@8", "sprinted-message@8", "sprinted-answer@8",
@@ -98,8 +98,8 @@ var (
 // effectMoment has a loop of methods without an interval, whose timer or request waits for a store.
 const effectMoment = "effect@5"
 
-// Each planned end meets each moment of a loop, and no finished round runs again. Even seeds have no
-// random delays, so the end reaches the log in the very wave of its moment.
+// Each planned end meets each moment of a loop, and no finished round runs again. Even seeds have
+// no random delays, so the end reaches the log in the very superstep of its moment.
 func TestPlannedEndsCostNoFinishedRound(t *testing.T) {
 	for i, end := range plannedEnds {
 		moments := end.moments

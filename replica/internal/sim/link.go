@@ -35,7 +35,7 @@ type link struct {
 func (l *link) Push(i *api.Instruction) {
 	l.out = append(l.out, i)
 	if i.GetPiece() != nil {
-		l.mayBreakWave()
+		l.mayBreakSuperstep()
 	}
 }
 

@@ -10,9 +10,10 @@ import (
 	"farm/internal/api"
 )
 
-// A wave lasts a few milliseconds, so events at random times rarely meet a particular one. An event
-// can therefore wait for a moment of the loop in stretches.go. For example, this worker gets SIGTERM
-// one second after any worker has begun a message of round 8, or of a later round, in a sprint:
+// A superstep lasts a few milliseconds, so events at random times rarely meet a particular one. An
+// event can therefore wait for a moment of the loop in stretches.go. For example, this worker gets
+// SIGTERM one second after any worker has begun a message of round 8, or of a later round, in a
+// sprint:
 //
 //	1s leave who=w1 when=sprinted-message@8
 
@@ -23,9 +24,10 @@ const (
 	atStore   = "store"
 )
 
-// waveNames has the moments at which a worker begins a call. Such a name fits each kind of round. With
-// the prefix "sprinted-" it fits only a sprint, and with "drafted-" only a task in a stretch.
-var waveNames = map[string]string{opTurn: "part", opPay: "message", opGreet: "message", opThank: "answer"}
+// superstepNames has the moments at which a worker begins a call. Such a name fits each kind of
+// round. With the prefix "sprinted-" it fits only a sprint, and with "drafted-" only a task in a
+// stretch.
+var superstepNames = map[string]string{opTurn: "part", opPay: "message", opGreet: "message", opThank: "answer"}
 
 // followAssignment reaches the moment of a task that runs no code.
 func (w *world) followAssignment(place *api.StepPlace) {
@@ -41,7 +43,7 @@ func (w *world) followAssignment(place *api.StepPlace) {
 
 // followCall reaches the moments of a call that a worker begins.
 func (w *world) followCall(a *attempts.Attempt, op string) {
-	name, round := waveNames[op], a.Place().Round
+	name, round := superstepNames[op], a.Place().Round
 	w.reach(name, round)
 	if a.InSprint {
 		w.reach("sprinted-"+name, round)

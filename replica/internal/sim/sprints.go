@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/work/wave"
+	"farm/internal/work/superstep"
 	"farm/scheduler/record"
 )
 
@@ -16,7 +16,7 @@ import (
 const (
 	// piecesPerFault is the number of batches and answers of which one is followed by a fault.
 	piecesPerFault = 20
-	// longCallTime is more than the leader waits for a wave.
+	// longCallTime is more than the leader waits for a superstep.
 	longCallTime = 6 * time.Second
 	// handOverTime is the longest time for which a leader waits for its sprints, as in package dispatch.
 	handOverTime = 3 * time.Second
@@ -31,8 +31,8 @@ func (d *planner) preventSprints() {
 }
 
 // Answer implements attempts.Outbox.
-func (k *worker) Answer(encoded wave.Encoding) {
-	for data, rest := range wave.Pieces(encoded) {
+func (k *worker) Answer(encoded superstep.Encoding) {
+	for data, rest := range superstep.Pieces(encoded) {
 		k.addMessage(func(m *api.FromWorker) { m.Pieces = append(m.Pieces, &api.WavePiece{Data: data, Rest: rest}) })
 	}
 }
@@ -50,12 +50,12 @@ func (n *node) receivePieces(l *link, pieces []*api.WavePiece) {
 		n.proposeReviewed(c)
 	}
 	n.sendInstructions()
-	l.mayBreakWave()
+	l.mayBreakSuperstep()
 }
 
-// mayBreakWave follows a batch or an answer. It sometimes breaks the stream, or ends the leadership. The
-// random delay decides whether the message arrives before that.
-func (l *link) mayBreakWave() {
+// mayBreakSuperstep follows a batch or an answer. It sometimes breaks the stream, or ends the
+// leadership. The random delay decides whether the message arrives before that.
+func (l *link) mayBreakSuperstep() {
 	w, random := l.node.w, l.worker.rnd
 	if w.plan.Calm || w.plan.undisturbed || w.healthy || random.IntN(piecesPerFault) > 0 {
 		return
@@ -100,7 +100,7 @@ func workOf(a *attempts.Attempt) work {
 	return readWork(a.Assign.Work)
 }
 
-// isLongCall reports whether an attempt outlasts the leader's patience with a wave.
+// isLongCall reports whether an attempt outlasts the leader's patience with a superstep.
 func (x *execution) isLongCall() bool {
 	return x.InSprint && !x.worker.w.plan.undisturbed && hashOf("long "+x.Task)%300 == 0
 }

@@ -86,15 +86,15 @@ func unbrokenRound(code work, group []string, seed uint64, round int) (order map
 		child
 		sender int // position of the last member on its way
 	}
-	var wave []task
+	var superstep []task
 	for position, name := range group {
-		wave = append(wave, task{child{namespace: name, work: code.at(seed, round, position)}, position})
+		superstep = append(superstep, task{child{namespace: name, work: code.at(seed, round, position)}, position})
 	}
 	order = map[string][]work{}
-	for len(wave) > 0 {
+	for len(superstep) > 0 {
 		var next []task
-		for i := range wave {
-			t := &wave[i]
+		for i := range superstep {
+			t := &superstep[i]
 			order[t.namespace] = append(order[t.namespace], t.work)
 			if position := slices.Index(group, t.namespace); position >= 0 {
 				t.sender = position
@@ -104,7 +104,7 @@ func unbrokenRound(code work, group []string, seed uint64, round int) (order map
 			}
 		}
 		slices.SortStableFunc(next, func(a, b task) int { return a.sender - b.sender })
-		wave = next
+		superstep = next
 	}
 	goesOn := func(name string) bool { return !slices.ContainsFunc(order[name], work.votesToStop) }
 	return order, !slices.ContainsFunc(group, goesOn)

@@ -132,7 +132,7 @@ func (x *execution) runCall(report *attempts.Report, amount int) {
 	case opPay, opEstate:
 		total += x.work.n
 	case opGreet:
-		if place.Round%thankEvery == 0 && x.work.n != place.Position { // so a worker can have no call in that wave
+		if place.Round%thankEvery == 0 && x.work.n != place.Position { // so a worker can have no call in that superstep
 			x.sendInLoop(r, place.Group[x.work.n], work{op: opThank})
 		}
 	}

@@ -382,7 +382,8 @@ func (d *DraftHolders) PassesFullDisks(level uint64) bool {
 	return level >= since.RequestedStores && *d.Full != ""
 }
 
-// StoreBeforePausedMessage asks for a store before the wave of a new message whose queue is paused.
+// StoreBeforePausedMessage asks for a store before the superstep of a new message whose queue is
+// paused.
 func (d *DraftHolders) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
 	if level >= since.RequestedStores && x.Stretch.Phase == record.Drafting && d.isQueuePaused(t.Options.QueueName()) {
 		x.Stretch.Wanted = record.ByMessage
@@ -392,8 +393,8 @@ func (d *DraftHolders) StoreBeforePausedMessage(x *Step, t *record.Task, level u
 // overdraft is the multiple of its limit up to which the account of memory takes the messages of drafts.
 const overdraft = 2
 
-// TakesDespiteMemory reports whether a report counts although its messages should wait for memory. A
-// draft cannot take its task back, so the loop stores before their wave instead.
+// TakesDespiteMemory reports whether a report counts although its messages should wait for memory.
+// A draft cannot take its task back, so the loop stores before their superstep instead.
 func (l *Store) TakesDespiteMemory(t *record.Task, used, limit, level uint64) bool {
 	if level < since.RequestedStores || !l.HasDraft(t) || used >= overdraft*limit {
 		return false

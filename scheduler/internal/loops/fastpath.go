@@ -10,26 +10,28 @@ import (
 	"farm/scheduler/since"
 )
 
-// Any loss drops a whole stretch, so nothing within a stretch must last, and its rounds need no log. From
-// the level SprintedRounds on, they run as a sprint: the leader passes the waves on in memory (package
-// leases), and the workers make the calls. The state sees two rounds of tasks, and neither runs code:
+// Any loss drops a whole stretch, so nothing within a stretch must last, and its rounds need no
+// log. From the level SprintedRounds on, they run as a sprint: the leader passes the supersteps on
+// in memory (package leases), and the workers make the calls. The state sees two rounds of tasks,
+// and neither runs code:
 //
 //	opening    one task for each member places and loads it, and is the pattern of its calls
 //	sprinting  the loop has no task; AdvanceSprint brings output, values and the number of the round
 //	reporting  the parts of the last round report what their members have done in that round: a value,
 //	           files, a vote, a failure, and the messages that are not delivered yet
 //
-// So a sprint has a single way out, and the rules of the log deal with everything unusual. Suppose that
-// c3 sends a message with a priority in the second wave of round 40. The leader ends the sprint with that
-// wave. The parts of round 40 then submit all messages of the wave, and the log delivers them in the
-// usual order. Round 41 can open the next sprint, on the same drafts.
+// So a sprint has a single way out, and the rules of the log deal with everything unusual. Suppose
+// that c3 sends a message with a priority in the second superstep of round 40. The leader ends the
+// sprint with that superstep. The parts of round 40 then submit all messages of the superstep, and
+// the log delivers them in the usual order. Round 41 can open the next sprint, on the same drafts.
 //
 //	fastpath.go     which loops sprint
 //	fastpath.go  the command of the leader
 //	step.go    what the leader reads
 
-// Limits of the messages that the part of a sprint's last round reports. They stem from many calls, so
-// the limits of one task would be too low. Package wave has the same numbers for the workers.
+// Limits of the messages that the part of a sprint's last round reports. They stem from many calls,
+// so the limits of one task would be too low. Package superstep has the same numbers for the
+// workers.
 const (
 	MaxUndelivered      = 20_000
 	MaxUndeliveredBytes = 4 << 20
@@ -37,7 +39,7 @@ const (
 
 func readSprint(r *wire.Reader) record.Sprint {
 	return record.Sprint{Phase: record.SprintPhase(r.Uint()), Number: r.Uint(), First: r.Uint(), Told: r.Uint(),
-		Wave: r.Uint(), Unheard: record.ReadStrings(r)}
+		Superstep: r.Uint(), Unheard: record.ReadStrings(r)}
 }
 
 // OpensSprint reports whether a live task of a loop, which can be nil, opens a sprint.
@@ -68,11 +70,11 @@ func (l *Store) SubmitLimits(t *record.Task, level uint64) (count, bytes int) {
 	return record.SubmitLimit(level), record.MaxSubmitBytes
 }
 
-// CountSprintedWaves adds the waves that have run outside the log to the depth of a new message.
-// So an endless exchange of messages ends at the same wave as without a sprint.
-func (x *Step) CountSprintedWaves(message, parent *record.Task) {
+// CountSprintedSupersteps adds the supersteps that have run outside the log to the depth of a new
+// message. So an endless exchange of messages ends at the same superstep as without a sprint.
+func (x *Step) CountSprintedSupersteps(message, parent *record.Task) {
 	if x.ReportsSprint(parent) {
-		message.Depth += uint32(x.Stretch.Sprint.Wave)
+		message.Depth += uint32(x.Stretch.Sprint.Superstep)
 	}
 }
 
@@ -214,7 +216,7 @@ func fits(c *record.AdvanceSprint, x *Step) bool {
 	isMisplaced := func(n record.SprintNote) bool {
 		return n.Round < x.Stretch.Sprint.First || n.Round > c.Round || n.Position >= uint64(len(x.Group))
 	}
-	if c.End != nil && (c.End.Wave >= record.MaxMessageDepth || c.End.Elapsed < 0) {
+	if c.End != nil && (c.End.Superstep >= record.MaxMessageDepth || c.End.Elapsed < 0) {
 		return false
 	}
 	return c.Round >= x.Round && !slices.ContainsFunc(c.Notes, isMisplaced)
@@ -260,19 +262,19 @@ func (l *Store) recordProgress(x *Step, c *record.AdvanceSprint, at record.Momen
 	l.Changed(x, at.Now)
 }
 
-// FullWaveNotice is the warning of a loop whose sprint has ended with SprintEnd.IsFull.
-const FullWaveNotice = "the messages of a round are too many or too large to stay in memory, so they pass through the log, which is much slower: " +
+// FullSuperstepNotice is the warning of a loop whose sprint has ended with SprintEnd.IsFull.
+const FullSuperstepNotice = "the messages of a round are too many or too large to stay in memory, so they pass through the log, which is much slower: " +
 	"send fewer or smaller messages in each round"
 
 // endSprint lets createParts create the parts that report the present round.
 func (l *Store) endSprint(x *Step, end *record.SprintEnd, at record.Moment) {
 	h := &x.Stretch
-	h.Sprint.Phase, h.Sprint.Wave, h.Sprint.Unheard = record.ReportingSprint, end.Wave, end.Unheard
+	h.Sprint.Phase, h.Sprint.Superstep, h.Sprint.Unheard = record.ReportingSprint, end.Superstep, end.Unheard
 	h.Rest.FollowSprint(h.Sprint.First, x.Round)
 	h.Pace.Since = max(at.Now-end.Elapsed, 1)
 	x.resetRound()
 	if end.IsFull {
-		l.journalNotice(x, FullWaveNotice, at.Level)
+		l.journalNotice(x, FullSuperstepNotice, at.Level)
 	}
 }
 
@@ -316,7 +318,7 @@ func (x *Step) unheardNotes(t *record.Task, c *record.Complete) (notes []record.
 		return nil
 	}
 	for _, outcome := range c.Notes {
-		notes = append(notes, record.SprintNote{Round: x.Round, Position: t.Link().Sender, IsPart: p.Wave == 0, Outcome: outcome})
+		notes = append(notes, record.SprintNote{Round: x.Round, Position: t.Link().Sender, IsPart: p.Superstep == 0, Outcome: outcome})
 	}
 	return notes
 }

@@ -25,7 +25,8 @@ func (l *Store) StretchOf(t *record.Task) *Step {
 	return nil
 }
 
-// FollowMessage asks for a store before the wave of a new message, unless that can run on a draft.
+// FollowMessage asks for a store before the superstep of a new message, unless that can run on a
+// draft.
 func (x *Step) FollowMessage(t *record.Task, level uint64) {
 	h, fallsBack := &x.Stretch, level >= since.DefaultStretches
 	matters := h.Phase == record.Drafting || (fallsBack && h.Every != 0)
@@ -282,9 +283,10 @@ func (l *Store) TakeStaged(x *Step, position int, chunks *blobs.ChunkStore, use 
 	l.Rec.Delete(key)
 }
 
-// Only committed state may act outside the group of a loop. A message waits for its wave anyway, so a store
-// can come before it. But some effects begin with the report itself, and no drop could take them back.
-// Below the level DefaultStretches, they fail their task. From then on, see interval.go.
+// Only committed state may act outside the group of a loop. A message waits for its superstep
+// anyway, so a store can come before it. But some effects begin with the report itself, and no drop
+// could take them back. Below the level DefaultStretches, they fail their task. From then on, see
+// interval.go.
 
 // StretchesAllow checks the report of any task against the rules for the members of a loop with stretches.
 func (l *Store) StretchesAllow(t *record.Task, c *record.Complete, at record.Moment) record.Result {
@@ -343,15 +345,17 @@ func hasSource(body []byte) (has bool) {
 	return has
 }
 
-// A timer, a request or a task with a chosen ID acts as soon as it exists, so a stretch must not create it.
-// Repeating the round as an ordinary one would be wrong too: random code would draw again, and its rare
-// events would become rarer. So from the level DefaultStretches on, the task succeeds, and the stretch
-// withholds its subtasks, its timers and the removal of its namespace. The loop stores after that wave, and
-// these effects begin in the command that decides the store. A removal empties the draft at once, so the
-// store has only what later messages of that wave have created.
+// A timer, a request or a task with a chosen ID acts as soon as it exists, so a stretch must not
+// create it. Repeating the round as an ordinary one would be wrong too: random code would draw
+// again, and its rare events would become rarer. So from the level DefaultStretches on, the task
+// succeeds, and the stretch withholds its subtasks, its timers and the removal of its namespace.
+// The loop stores after that superstep, and these effects begin in the command that decides the
+// store. A removal empties the draft at once, so the store has only what later messages of that
+// superstep have created.
 //
-// Suppose that c3 sets a timer in round 50. The tasks that end after it in that wave may send messages, and
-// these must keep their place behind those of c3. So the stretch withholds the effects of all later reports too.
+// Suppose that c3 sets a timer in round 50. The tasks that end after it in that superstep may send
+// messages, and these must keep their place behind those of c3. So the stretch withholds the
+// effects of all later reports too.
 
 // EffectsPrefix, the number of a stretch and a counter make the key of the withheld effects of a report.
 const EffectsPrefix = "Sr/"
@@ -411,7 +415,7 @@ func (x *Step) WithholdsEffects(t *record.Task, c *record.Complete, at record.Mo
 // WithholdEffects keeps the effects of a successful task, and returns the verdict for the rest of its report.
 func (l *Store) WithholdEffects(x *Step, t *record.Task, v record.Verdict, chunks *blobs.ChunkStore) record.Verdict {
 	h, c, sender := &x.Stretch, v.Report, *t
-	x.CountSprintedWaves(&sender, t)
+	x.CountSprintedSupersteps(&sender, t)
 	e := Effects{Sender: &sender, Report: &record.Complete{Status: record.Success, Submits: c.Submits, Timers: c.Timers, Replies: c.Replies, Removes: c.Removes}}
 	for _, child := range v.Children {
 		if input := child.Options.AttachedOrNil().OnlyInput(); input != nil {
@@ -466,8 +470,8 @@ func (d *DraftHolders) outgrowsStretch(x *Step, t *record.Task, c *record.Comple
 		return x.Stretch.Withheld.Bytes > maxWithheldBytes && len(c.Submits) > 0
 	}
 	next := x.FirstHeld(LoopGate)
-	isWaveAdmitted := next == nil || next.Link().Wave > x.Wave
-	meetsOwnMessage := c.Undraftable || !isWaveAdmitted || slices.ContainsFunc(n.Tasks[1:], (*record.Task).IsOwnMessage)
+	isSuperstepAdmitted := next == nil || next.Link().Superstep > x.Superstep
+	meetsOwnMessage := c.Undraftable || !isSuperstepAdmitted || slices.ContainsFunc(n.Tasks[1:], (*record.Task).IsOwnMessage)
 	return meetsOwnMessage || !d.Workers.Get(t.Worker).KnowsFallbacks()
 }
 

@@ -549,7 +549,7 @@ func (f *Footholds) LayOut(d *Division, at record.Moment) {
 func (f *Footholds) blocksRepayMoves(x *Step, workers int) bool {
 	bytes := f.largeBytes(x)
 	rounds := repayingFactor * resources.MoveCost(bytes/int64(workers)) / max(x.Stretch.Pace.Round, 1)
-	return bytes == 0 || (x.Wave > 0 && uint64(rounds) <= x.Rounds-x.Done)
+	return bytes == 0 || (x.Superstep > 0 && uint64(rounds) <= x.Rounds-x.Done)
 }
 
 // quotasOf returns the number of members for each site, in proportion to its usable slots. Each member

@@ -34,21 +34,21 @@ func (l *Store) StoreRounds(x *Step, done uint64, at record.Moment) {
 
 func (x *Step) AllHaveVoted() bool { return len(x.PositionsWith(memberVoted)) == len(x.Group) }
 
-// NextWave returns the wave that follows an empty one. Several can be empty: if a request expires
-// while the loop still withholds it, the only task left is its reply, two waves behind the parts.
-// No further event would then come to advance the loop.
-func (x *Step) NextWave(level uint64) uint64 {
-	if level < since.SkippedWaves {
-		return x.Wave + 1
+// NextSuperstep returns the superstep that follows an empty one. Several can be empty: if a request
+// expires while the loop still withholds it, the only task left is its reply, two supersteps behind
+// the parts. No further event would then come to advance the loop.
+func (x *Step) NextSuperstep(level uint64) uint64 {
+	if level < since.SkippedSupersteps {
+		return x.Superstep + 1
 	}
 	var later []uint64
-	for wave := range x.InWave { // sorted below
-		if wave > x.Wave {
-			later = append(later, wave)
+	for superstep := range x.InSuperstep { // sorted below
+		if superstep > x.Superstep {
+			later = append(later, superstep)
 		}
 	}
 	if len(later) == 0 {
-		return x.Wave
+		return x.Superstep
 	}
 	return slices.Min(later)
 }
@@ -61,7 +61,7 @@ func (x *Step) BeginRound(at record.Moment) {
 
 // resetRound lets the present round begin with the creation of its parts.
 func (x *Step) resetRound() {
-	x.Created, x.Wave, x.Resumed = 0, 0, 0
+	x.Created, x.Superstep, x.Resumed = 0, 0, 0
 	if x.Failed == 0 {
 		x.Stretch.FailedRound = 0
 	}

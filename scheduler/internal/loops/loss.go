@@ -205,7 +205,7 @@ func (l *Store) RepeatRound(x *Step, ordinaryUntil uint64, now int64) {
 // rememberFailure records the task that has spoilt a stretch.
 func (x *Step) rememberFailure(t *record.Task, usesRetry bool) {
 	c := &x.Stretch.CatchUp
-	standsForMessage := x.ReportsSprint(t) && x.Stretch.Sprint.Wave > 0
+	standsForMessage := x.ReportsSprint(t) && x.Stretch.Sprint.Superstep > 0
 	c.Round, c.Position, c.InPart = x.Round, uint64(x.Positions[t.Namespace]), t.IsPart() && !standsForMessage
 	c.UsesRetry, c.IsSkipped = usesRetry, false
 }

@@ -15,8 +15,9 @@ import (
 )
 
 // A round ends only when all members have run. If an input of an hour took the slot of one member
-// between two waves, the whole loop would wait for that hour. So from the level KeptSeats on, a running
-// loop has a foothold: seats on some workers, whose slots and resources the placement keeps for it.
+// between two supersteps, the whole loop would wait for that hour. So from the level KeptSeats on,
+// a running loop has a foothold: seats on some workers, whose slots and resources the placement
+// keeps for it.
 //
 //	against              the loop keeps
 //	a lower priority     one slot for each member, as far as the workers have slots
@@ -236,7 +237,7 @@ func (f *Footholds) nextReview(x *Step) int64 {
 }
 
 // ReviewDue reviews the loops whose time has come. It precedes the commands of a log entry, so it
-// never sees a loop in the gap between two waves.
+// never sees a loop in the gap between two supersteps.
 func (f *Footholds) ReviewDue(at record.Moment) {
 	if at.Level < since.KeptSeats {
 		return

@@ -291,7 +291,7 @@ type Step struct {
 	Live, Parts int            // live tasks, and the parts among them
 	lateParts   int            // parts that are latecomers
 	Admitted    int            // live tasks in the phase admitted
-	InWave      map[uint64]int // live tasks of a loop by their wave
+	InSuperstep map[uint64]int // live tasks of a loop by their superstep
 	Held        map[int]*heap.Heap[HeldMessage]
 	Counted     uint64 // its bytes in the account of memory
 	sprintShows bool   // in Worker.Sprinters
@@ -335,16 +335,16 @@ type StepProgress struct {
 	Resumed    uint64 // Counters.Order at the last resumption
 	ResumeFrom uint64 // StepLink.Sent of the next failed task to resume or remove; 0: none
 
-	Rounds   uint64 // 0 in a plain step
-	Round    uint64 // the newest that has begun, from 1
-	Done     uint64 // completed rounds
-	Created  uint64 // parts of the newest round so far
-	Wave     uint64 // see scheduler/step_order.go
-	Failed   uint64 // failed and cancelled tasks of a loop
-	Stopping bool   // no further round begins
-	Agreed   bool   // all namespaces have voted to stop
-	Refusal  string // the reason why the next part cannot be created, or empty
-	Refused  bool   // that reason does not pass by itself
+	Rounds    uint64 // 0 in a plain step
+	Round     uint64 // the newest that has begun, from 1
+	Done      uint64 // completed rounds
+	Created   uint64 // parts of the newest round so far
+	Superstep uint64 // see scheduler/step_order.go
+	Failed    uint64 // failed and cancelled tasks of a loop
+	Stopping  bool   // no further round begins
+	Agreed    bool   // all namespaces have voted to stop
+	Refusal   string // the reason why the next part cannot be created, or empty
+	Refused   bool   // that reason does not pass by itself
 }
 
 func (x *Step) IsLoop() bool { return x.Rounds > 0 }
@@ -468,8 +468,8 @@ func (l *Store) PartAllowed(c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-func (x *Step) NewLink(wave, sender, sent uint64) *record.StepLink {
-	return &record.StepLink{ID: x.ID, Serial: x.Serial, Wave: wave, Sender: sender, Sent: sent, InLoop: x.IsLoop()}
+func (x *Step) NewLink(superstep, sender, sent uint64) *record.StepLink {
+	return &record.StepLink{ID: x.ID, Serial: x.Serial, Superstep: superstep, Sender: sender, Sent: sent, InLoop: x.IsLoop()}
 }
 
 // LinkFrom returns the link for a message of one of the step's tasks.
@@ -478,7 +478,7 @@ func (x *Step) LinkFrom(parent *record.Task, sent uint64) *record.StepLink {
 	if position, inGroup := x.Positions[parent.Namespace]; inGroup {
 		sender = uint64(position)
 	}
-	k := x.NewLink(parent.Link().Wave+1, sender, sent)
+	k := x.NewLink(parent.Link().Superstep+1, sender, sent)
 	k.Parent = parent.Link().Rank
 	return k
 }
@@ -487,7 +487,7 @@ func (x *Step) LinkFrom(parent *record.Task, sent uint64) *record.StepLink {
 func (l *Store) Count(t *record.Task, by int) {
 	x, k := l.Of(t), t.Link()
 	x.Live += by
-	if k.Wave == 0 {
+	if k.Superstep == 0 {
 		x.Parts += by
 	}
 	if k.Phase == record.Admitted {
@@ -495,8 +495,8 @@ func (l *Store) Count(t *record.Task, by int) {
 	}
 	switch {
 	case k.InLoop:
-		record.AddToCount(x.InWave, k.Wave, by)
-	case k.Wave == 0:
+		record.AddToCount(x.InSuperstep, k.Superstep, by)
+	case k.Superstep == 0:
 		record.AddToCount(l.PartsIn, t.Namespace, by)
 	}
 }
@@ -684,9 +684,9 @@ func (x *Step) MayLoseLetterFiles(workers []*record.Worker, level uint64) bool {
 	})
 }
 
-// DescribeWaveBlock returns a text if all tasks of a wave are in farm.Wait while the loop withholds
-// messages, and otherwise "". Only a task outside the loop could end that wait.
-func (l *Store) DescribeWaveBlock(x *Step, blockedIn map[string][]*record.Task) string {
+// DescribeSuperstepBlock returns a text if all tasks of a superstep are in farm.Wait while the loop
+// withholds messages, and otherwise "". Only a task outside the loop could end that wait.
+func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.Task) string {
 	if !x.IsLoop() || len(x.Held) == 0 {
 		return ""
 	}

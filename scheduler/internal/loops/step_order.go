@@ -22,15 +22,15 @@ func (m HeldMessage) Before(o HeldMessage) bool {
 	if !a.InLoop {
 		return a.Sent < b.Sent
 	}
-	return cmp.Or(cmp.Compare(a.Wave, b.Wave), cmp.Compare(a.Sender, b.Sender), cmp.Compare(a.Parent, b.Parent), cmp.Compare(a.Sent, b.Sent)) < 0
+	return cmp.Or(cmp.Compare(a.Superstep, b.Superstep), cmp.Compare(a.Sender, b.Sender), cmp.Compare(a.Parent, b.Parent), cmp.Compare(a.Sent, b.Sent)) < 0
 }
 
 func (m HeldMessage) Position() *heap.Position { return &m.Task.Link().HeldIndex }
 
-// KeepOrderOfSending puts a new message of a loop behind the earlier ones of its wave on its route. Its
-// place would be ahead of them only if their senders have passed its own, which has waited in farm.Wait, or
-// if they are the replies to requests that have expired while its sender was ahead of them in the line.
-// Below the level OrderedMessages, the routes are empty.
+// KeepOrderOfSending puts a new message of a loop behind the earlier ones of its superstep on its
+// route. Its place would be ahead of them only if their senders have passed its own, which has
+// waited in farm.Wait, or if they are the replies to requests that have expired while its sender
+// was ahead of them in the line. Below the level OrderedMessages, the routes are empty.
 func (f *Latecomers) KeepOrderOfSending(t *record.Task, steps *Store) {
 	k := t.Link()
 	for _, earlier := range slices.Backward(f.OfLoops[t.Route()]) {
@@ -38,7 +38,7 @@ func (f *Latecomers) KeepOrderOfSending(t *record.Task, steps *Store) {
 			continue
 		}
 		last := earlier.Link()
-		if last.Wave == k.Wave && (HeldMessage{t}).Before(HeldMessage{earlier}) {
+		if last.Superstep == k.Superstep && (HeldMessage{t}).Before(HeldMessage{earlier}) {
 			k.Sender, k.Parent = last.Sender, last.Parent
 		}
 		return
@@ -229,7 +229,7 @@ type Latecomers struct {
 	Gates  map[string][]*Step        // the plain steps that withhold messages to a namespace
 
 	OfSteps routeList // the withheld messages of plain steps
-	OfLoops routeList // the messages with Sending.InWave, and the latecomers that wait aside for them
+	OfLoops routeList // the messages with Sending.InSuperstep, and the latecomers that wait aside for them
 
 	Changed []string // lines whose first latecomer may have its turn; empty between commands
 }
@@ -308,7 +308,7 @@ func (f *Latecomers) MarkChanged(name string) {
 // Add lists a task that has its place.
 func (f *Latecomers) Add(t *record.Task) {
 	isAside := f.WaitsAside(t)
-	if isAside || t.Sending().InWave {
+	if isAside || t.Sending().InSuperstep {
 		f.OfLoops.Add(t)
 	}
 	if isAside {
@@ -333,7 +333,7 @@ func (f *Latecomers) Remove(t *record.Task) {
 func (f *Latecomers) LeaveRoute(t *record.Task) {
 	r := t.Route()
 	removeSorted(f.OfLoops, r, t, compareOrders)
-	for len(f.OfLoops[r]) > 0 && !f.OfLoops[r][0].Sending().InWave {
+	for len(f.OfLoops[r]) > 0 && !f.OfLoops[r][0].Sending().InSuperstep {
 		next := f.OfLoops[r][0]
 		removeSorted(f.OfLoops, r, next, compareOrders)
 		f.Add(next)

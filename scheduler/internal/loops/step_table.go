@@ -103,7 +103,7 @@ func (l *Store) all() (list []*Step) {
 // Add puts a step without live tasks into memory.
 func (l *Store) Add(x *Step) {
 	l.Open[x.ID] = x
-	x.InWave, x.Held = map[uint64]int{}, map[int]*heap.Heap[HeldMessage]{}
+	x.InSuperstep, x.Held = map[uint64]int{}, map[int]*heap.Heap[HeldMessage]{}
 	x.expected = len(x.PositionsWith(partExpected))
 	l.index(x)
 	l.SetWake(x, x.Wake)
@@ -353,7 +353,7 @@ func (l *Store) Load(b []byte) error {
 
 // numbers and flags return fields in the order of the record.
 func (p *StepProgress) numbers() []*uint64 {
-	return []*uint64{&p.Serial, &p.LastChange, &p.Resumed, &p.ResumeFrom, &p.Rounds, &p.Round, &p.Done, &p.Created, &p.Wave, &p.Failed, &p.AloneAt}
+	return []*uint64{&p.Serial, &p.LastChange, &p.Resumed, &p.ResumeFrom, &p.Rounds, &p.Round, &p.Done, &p.Created, &p.Superstep, &p.Failed, &p.AloneAt}
 }
 
 func (p *StepProgress) flags() []*bool {

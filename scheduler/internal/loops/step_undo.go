@@ -123,7 +123,7 @@ func (x *Step) SenderStays(t *record.Task, tasks active.TaskTable) bool {
 	if parent := tasks.Find(t.Parent); parent != nil {
 		return !x.CanRestore(parent)
 	}
-	return t.Link().Wave > 1
+	return t.Link().Superstep > 1
 }
 
 // UndoKeeps reports whether the end of a step keeps one of its live or failed tasks.

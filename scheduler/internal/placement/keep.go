@@ -6,10 +6,10 @@ import (
 	"farm/internal/work/resources"
 )
 
-// A loop has no task between two waves, but it needs its slots again a moment later. So it can keep
-// slots of a worker, with the resources of its tasks. The caller decides how many (Keep), and names
-// the loop of each booking and of each candidate. A kept slot is idle while no task of the loop is
-// booked on it.
+// A loop has no task between two supersteps, but it needs its slots again a moment later. So it can
+// keep slots of a worker, with the resources of its tasks. The caller decides how many (Keep), and
+// names the loop of each booking and of each candidate. A kept slot is idle while no task of the
+// loop is booked on it.
 //
 // Idle slots count as load for the tasks from which they are kept. These tasks also get nothing in
 // advance on a worker that would start them in the next free slot. keep_anchor.go has the other workers.

@@ -80,8 +80,9 @@ func (x *Streak) Before(o *Streak) bool {
 // Position implements heap.Item.
 func (x *Streak) Position() *heap.Position { return &x.heapIndex }
 
-// Tolerated returns the number of failures that a streak can have without being long. One wave of attempts is no
-// evidence yet. With the attempts that still run, a broken worker thus fails at most twice its slots.
+// Tolerated returns the number of failures that a streak can have without being long. One superstep
+// of attempts is no evidence yet. With the attempts that still run, a broken worker thus fails at
+// most twice its slots.
 func (x *Streak) Tolerated() uint32 {
 	if x.Proven {
 		return x.worker.Slots + ManyFailures

@@ -1,6 +1,6 @@
 package runner
 
-import "farm/internal/work/wave"
+import "farm/internal/work/superstep"
 
 // Limits of the letters that follow the first one in an exchange. A letter that has not begun waits for the next exchange.
 const (
@@ -11,7 +11,7 @@ const (
 // NextLetters returns the letters at the beginning of Further that can run in the same exchange as the
 // attempt. suits reports whether the process can run a call. The caller must hold the lock, also while
 // it uses the result.
-func (r *Attempt) NextLetters(suits func(call string) bool) []wave.Letter {
+func (r *Attempt) NextLetters(suits func(call string) bool) []superstep.Letter {
 	size := 0
 	for i := range r.Further {
 		l := &r.Further[i]

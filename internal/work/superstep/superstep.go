@@ -1,12 +1,15 @@
-// Package wave has the messages of a sprint, in which the rounds of a stretch run outside the log.
+// Package superstep has the messages of a sprint, in which the rounds of a stretch run outside the
+// log.
 //
-// For each wave, the leader sends a [Batch] to each worker that has calls in it, and awaits one [Answer] from each.
-// Wave 0 of a round runs the parts. Each further wave delivers the letters of the wave before. A receiver gets its letters
-// in the order of the senders' positions, and then in the order of sending.
+// For each superstep, the leader sends a [Batch] to each worker that has calls in it, and awaits
+// one [Answer] from each. Superstep 0 of a round runs the parts. Each further superstep delivers
+// the letters of the superstep before. A receiver gets its letters in the order of the senders'
+// positions, and then in the order of sending.
 //
-// A worker keeps all that its members have sent in a wave until it gets a later wave. So the leader can end the sprint with
-// any wave, and forget the letters that it has: the tasks that report the sprint submit them to the log.
-package wave
+// A worker keeps all that its members have sent in a superstep until it gets a later superstep. So
+// the leader can end the sprint with any superstep, and forget the letters that it has: the tasks
+// that report the sprint submit them to the log.
+package superstep
 
 import (
 	"farm/internal/base/wire"
@@ -15,35 +18,38 @@ import (
 
 // Limits that the leader and the workers share.
 const (
-	// MaxUndelivered is the greatest number of subtasks in the report of a sprint. They come from all
-	// calls of one member in the last wave, so the limit of a single task would be too low.
+	// MaxUndelivered is the greatest number of subtasks in the report of a sprint. They come from
+	// all calls of one member in the last superstep, so the limit of a single task would be too
+	// low.
 	MaxUndelivered = 20_000
 	// MaxUndeliveredBytes is their greatest size together, without attached arguments.
 	MaxUndeliveredBytes = 4 << 20
-	// MaxReceived is the greatest number of messages to one namespace in one wave. The log has the same limit for a namespace.
+	// MaxReceived is the greatest number of messages to one namespace in one superstep. The log has
+	// the same limit for a namespace.
 	MaxReceived = 100_000
-	// MaxSent is the greatest number of all messages in one wave. The log has the same limit for a queue.
+	// MaxSent is the greatest number of all messages in one superstep. The log has the same limit
+	// for a queue.
 	MaxSent = 1_000_000
 	// MaxLetters is the greatest number of letters, or of notes, in one batch or answer.
 	MaxLetters = 1 << 20
 )
 
-// Place names one wave of a sprint.
+// Place names one superstep of a sprint.
 type Place struct {
-	Sprint uint64 // as in api.StepPlace
-	Round  uint64
-	Wave   uint64 // 0 for the parts
+	Sprint    uint64 // as in api.StepPlace
+	Round     uint64
+	Superstep uint64 // 0 for the parts
 }
 
 func (p Place) append(b []byte) []byte {
 	b = wire.AppendUint(b, p.Sprint)
 	b = wire.AppendUint(b, p.Round)
-	return wire.AppendUint(b, p.Wave)
+	return wire.AppendUint(b, p.Superstep)
 }
 
 // ReadPlace reads the place with which each batch and answer begins.
 func ReadPlace(r *wire.Reader) Place {
-	return Place{Sprint: r.Uint(), Round: r.Uint(), Wave: r.Uint()}
+	return Place{Sprint: r.Uint(), Round: r.Uint(), Superstep: r.Uint()}
 }
 
 // Order is what a batch tells a worker to do.
@@ -51,15 +57,17 @@ type Order byte
 
 // Orders of the leader.
 const (
-	// Run starts the wave. The worker answers when its members have made all their calls.
+	// Run starts the superstep. The worker answers when its members have made all their calls.
 	Run Order = iota
-	// End means that this wave is the last one. All workers of the sprint get it, also those without calls in the wave.
-	// A worker that still has calls in it makes them all, and the reporting tasks wait for them. End has no answer.
-	// It precedes the first reporting task on each stream, so it can come twice.
+	// End means that this superstep is the last one. All workers of the sprint get it, also those
+	// without calls in the superstep. A worker that still has calls in it makes them all, and the
+	// reporting tasks wait for them. End has no answer. It precedes the first reporting task on
+	// each stream, so it can come twice.
 	End
 	// Abandon means that the stretch is lost. The worker stops its calls, and does not answer.
 	Abandon
-	// Repeat is like Run, but a worker that has begun the wave ignores it. It precedes End on a new stream.
+	// Repeat is like Run, but a worker that has begun the superstep ignores it. It precedes End on
+	// a new stream.
 	Repeat
 )
 
@@ -67,8 +75,8 @@ const (
 type Batch struct {
 	Place
 	Order Order
-	// Unheard means with End that the leader has not used the worker's answer to this wave. The worker must have
-	// begun the wave, and its reporting tasks carry the notes.
+	// Unheard means with End that the leader has not used the worker's answer to this superstep.
+	// The worker must have begun the superstep, and its reporting tasks carry the notes.
 	Unheard bool
 
 	Members []string // those on this worker, by position; only in its first batch
@@ -107,20 +115,21 @@ const (
 	NoExit Exit = iota
 	// AfterRound asks for a store: a call has created files, or the drafts have no room to grow, or the worker will stop.
 	AfterRound
-	// FullWave means that the answer would exceed Batch.Room, or that the letters which stay on the worker
-	// are too large. With this reason and all later ones, the sprint ends after the present wave, and the
-	// answer has neither letters nor notes.
-	FullWave
+	// FullSuperstep means that the answer would exceed Batch.Room, or that the letters which stay
+	// on the worker are too large. With this reason and all later ones, the sprint ends after the
+	// present superstep, and the answer has neither letters nor notes.
+	FullSuperstep
 	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
 	OtherSubtask
 	// Failure means that a call has failed.
 	Failure
 )
 
-// EndsWave reports whether no further wave can run in the sprint.
-func (e Exit) EndsWave() bool { return e >= FullWave }
+// EndsSuperstep reports whether no further superstep can run in the sprint.
+func (e Exit) EndsSuperstep() bool { return e >= FullSuperstep }
 
-// Note is the outcome of a member's calls in one wave, as far as the journal of the loop keeps it.
+// Note is the outcome of a member's calls in one superstep, as far as the journal of the loop keeps
+// it.
 type Note struct {
 	Position int
 	Outcome  []byte // encoded api.Outcome
@@ -132,7 +141,7 @@ const noteBytes = 32
 // Size returns the bytes that a note counts for Batch.Room.
 func (n Note) Size() int { return noteBytes + len(n.Outcome) }
 
-// Answer is the message of a worker to the leader after a wave.
+// Answer is the message of a worker to the leader after a superstep.
 type Answer struct {
 	Place
 	// Lost is the reason why the worker cannot continue the stretch, or empty. Such an answer can come at any time,
@@ -140,8 +149,8 @@ type Answer struct {
 	Lost string
 	Exit Exit
 
-	Delivered uint64 // letters that its members have got in this wave
-	Local     uint64 // letters for the next wave that stay on the worker
+	Delivered uint64 // letters that its members have got in this superstep
+	Local     uint64 // letters for the next superstep that stay on the worker
 	Votes     uint64 // its members that have voted in this round
 	Notes     []Note
 	Letters   []Letter // for other workers, by the sender's position and then in the order of sending
