@@ -134,7 +134,7 @@ func (s *stretchRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) 
 			return err
 		}
 	}
-	if err := s.awaitSprint(ctx); err != nil {
+	if err := s.awaitFastPath(ctx); err != nil {
 		return err
 	}
 	if _, err := s.farm.StopLoop(ctx, s.task.ID); err != nil {
@@ -228,7 +228,7 @@ func (s *stretchRun) compareAhead(ctx context.Context) error {
 	if err := s.start(ctx, endlessRounds, s.every); err != nil {
 		return err
 	}
-	if err := s.awaitSprint(ctx); err != nil {
+	if err := s.awaitFastPath(ctx); err != nil {
 		return err
 	}
 	return s.await(ctx, "stays ahead of its namespaces while they are read", func(before *tasks.Loop) bool {

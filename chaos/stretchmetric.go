@@ -12,18 +12,18 @@ import (
 	"farm/tasks"
 )
 
-// sprintedSeries finds the rounds that have run in the memory of a node while it was the leader.
-var sprintedSeries = sync.OnceValue(func() *regexp.Regexp {
+// fastPathSeries finds the rounds that have run in the memory of a node while it was the leader.
+var fastPathSeries = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} (\S+)$`)
 })
 
-// awaitSprint waits until a further round has run in the memory of the leader. Without this check, the
-// scenarios would also pass if all rounds were tasks.
-func (s *stretchRun) awaitSprint(ctx context.Context) error {
+// awaitFastPath waits until a further round has run in the memory of the leader. Without this
+// check, the scenarios would also pass if all rounds were tasks.
+func (s *stretchRun) awaitFastPath(ctx context.Context) error {
 	last := map[*node]float64{} // the count falls when a node restarts
 	return s.await(ctx, "runs rounds in the memory of the leader", func(*tasks.Loop) bool {
 		for _, n := range s.x.cluster.running() {
-			count, hasAnswered := s.x.cluster.sprintedRounds(ctx, n)
+			count, hasAnswered := s.x.cluster.fastPathRounds(ctx, n)
 			if !hasAnswered {
 				continue
 			}
@@ -36,9 +36,10 @@ func (s *stretchRun) awaitSprint(ctx context.Context) error {
 	})
 }
 
-// sprintedRounds returns the value of sprintedSeries on a node, and reports whether the node has answered.
-func (c *cluster) sprintedRounds(ctx context.Context, n *node) (float64, bool) {
-	match := sprintedSeries().FindSubmatch(c.metrics(ctx, n))
+// fastPathRounds returns the value of fastPathSeries on a node, and reports whether the node has
+// answered.
+func (c *cluster) fastPathRounds(ctx context.Context, n *node) (float64, bool) {
+	match := fastPathSeries().FindSubmatch(c.metrics(ctx, n))
 	if match == nil {
 		return 0, false
 	}

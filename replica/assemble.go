@@ -72,7 +72,7 @@ func (n *Node) createParts() {
 		Heartbeat: cmp.Or(n.cfg.Heartbeat, consensus.DefaultHeartbeat), Stop: n.stopFor, Describe: n.describe, Memory: n.memoryShare()}
 	settings.RefuseOpen = n.cfg.RefuseOpen
 	settings.BeforeHandOver = func(ctx context.Context, handOver func(context.Context) error) error {
-		return n.dispatch.WithoutSprints(ctx, handOver)
+		return n.dispatch.WithoutFastPaths(ctx, handOver)
 	}
 	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.copies, n.life, n.log)
 	st := &n.store.Store

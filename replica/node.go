@@ -333,7 +333,7 @@ func (n *Node) stop(ctx context.Context) error {
 	}
 	if n.store != nil && n.store.Leads() {
 		n.copies.TidyAlone(ctx)
-		if err := n.dispatch.WithoutSprints(ctx, n.store.Raft.Transfer); err != nil && !errors.Is(err, consensus.ErrNoPeer) {
+		if err := n.dispatch.WithoutFastPaths(ctx, n.store.Raft.Transfer); err != nil && !errors.Is(err, consensus.ErrNoPeer) {
 			n.log.Warn("could not hand over the leadership", "error", err)
 		}
 	}

@@ -193,8 +193,8 @@ func (s *State) Step(c record.Command) record.Result {
 		r = s.openStep(c)
 	case *record.ChangeStep:
 		r = s.changeStep(c)
-	case *record.AdvanceSprint:
-		r = s.steps.AdvanceSprint(c, s.moment())
+	case *record.AdvanceFastPath:
+		r = s.steps.AdvanceFastPath(c, s.moment())
 	case *record.StoreLoops:
 		r = s.steps.StoreLoops(c, s.moment())
 	case *record.ReceiveFiles:

@@ -176,7 +176,8 @@
 // (internal/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing
 // or a task fails, dropStretch takes the loop back to its stored round (loops/loss.go).
 //
-// Most rounds of a stretch skip this way: in a sprint, the leader runs them without tasks (loops/fastpath.go).
+// Most rounds of a stretch skip this way: on the fast path, the leader runs them without tasks
+// (loops/fastpath.go).
 //
 // # Jobs
 //

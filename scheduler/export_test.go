@@ -112,7 +112,8 @@ func IsQueuePaused(s *State, c *record.Submit) bool {
 	return q != nil && q.IsPaused()
 }
 
-// KeepInLog follows a command. If that has begun a loop with stretches, no round of the loop opens a sprint.
+// KeepInLog follows a command. If that has begun a loop with stretches, no round of the loop opens
+// a fast-path run.
 func KeepInLog(s *State, command record.Command) {
 	c, opens := record.WithoutToken(command).(*record.OpenStep)
 	if !opens {

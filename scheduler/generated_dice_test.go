@@ -46,7 +46,7 @@ func stableID(id string) string {
 		_, position, _ := strings.Cut(store, "-")
 		return loop + "/s-" + position
 	}
-	if loop, rest, opensSprint := strings.Cut(id, "/o"); opensSprint {
+	if loop, rest, opensFastPath := strings.Cut(id, "/o"); opensFastPath {
 		return strings.Replace(stableID(loop+"/r"+rest), "/r", "/o", 1)
 	}
 	loop, rest, _ := strings.Cut(id, "/r")

@@ -73,7 +73,7 @@ func (h *history) finishWork() {
 		case len(running) > 0:
 			h.newAttempt(running[0]).deliver()
 			idle = 0
-		case h.leadSprints():
+		case h.leadFastPaths():
 			idle = 0
 		case len(h.unfinished()) == 0:
 			return
@@ -81,7 +81,7 @@ func (h *history) finishWork() {
 			h.wait([]int64{200 * second, 200 * second, longestDelay}[idle])
 			idle++
 			h.catchUp()
-			if len(h.running()) > 0 || len(h.s.Sprints(0)) > 0 {
+			if len(h.running()) > 0 || len(h.s.FastPaths(0)) > 0 {
 				idle = 0
 			}
 		}

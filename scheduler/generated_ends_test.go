@@ -52,13 +52,13 @@ func (w *lossWatch) follow(h *history, e *event) {
 func TestGeneratedPlannedEndsCostNoRound(t *testing.T) {
 	only := &subject{name: "planned ends", isPure: true,
 		features: []string{"loop", "stop a loop", "continued loop", "submit", "message", "resources", "prepared namespaces", "small portions",
-			sprints, "early end of a sprint", defaultInterval},
+			fastPaths, "early end of a sprint", defaultInterval},
 		frequent: []string{"run rounds", "store now and then", "shared entry", "drain a holder", "leave after the store", "join a worker"}}
 	var watch lossWatch
 	for seed := range seeds.Range(25, 200) {
 		p := newPlanAbout(only, seed)
 		if seed%2 == 0 {
-			p = p.without(sprints)
+			p = p.without(fastPaths)
 		}
 		if seed%3 == 0 {
 			p = p.without("store now and then")

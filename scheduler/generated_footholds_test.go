@@ -50,8 +50,8 @@ func (u *seatWatch) follow(h *history, e *event) {
 func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	keeps := KeptSlots(h.s, x.ID) > 0
 	isOwn := func(t *Task) bool { return StepOf(t) == x.ID }
-	hasNoTask := x.Cells+x.Messages == 0 // it sprints, or the next portion of its parts is due
-	goesOnWithoutTask := (hasNoTask || u.hadNoTask[x.ID]) && !sprintsOnSilentWorker(h, x.ID)
+	hasNoTask := x.Cells+x.Messages == 0 // it uses the fast path, or the next portion of its parts is due
+	goesOnWithoutTask := (hasNoTask || u.hadNoTask[x.ID]) && !hasFastPathOnSilentWorker(h, x.ID)
 	u.hadNoTask[x.ID] = hasNoTask
 	_, isKnown := u.ran[x.ID] // the watch begins anew at an upgrade or a restore
 	switch now := h.s.Clock; {
@@ -69,9 +69,10 @@ func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	}
 }
 
-// sprintsOnSilentWorker reports whether the sprint of a loop has a member on a silent worker.
-func sprintsOnSilentWorker(h *history, loop string) bool {
-	isSprinting := func(v SprintInfo) bool { return v.Loop == loop && !v.Ended }
+// hasFastPathOnSilentWorker reports whether the fast-path run of a loop has a member on a silent
+// worker.
+func hasFastPathOnSilentWorker(h *history, loop string) bool {
+	isOnFastPath := func(v FastPathInfo) bool { return v.Loop == loop && !v.Ended }
 	holdsItUp := func(w *Worker) bool { return w.Silent() && h.s.StretchesOn(w)[loop] != 0 }
-	return slices.ContainsFunc(h.s.Workers(), holdsItUp) && slices.ContainsFunc(h.s.Sprints(h.now), isSprinting)
+	return slices.ContainsFunc(h.s.Workers(), holdsItUp) && slices.ContainsFunc(h.s.FastPaths(h.now), isOnFastPath)
 }

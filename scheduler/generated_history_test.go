@@ -33,17 +33,17 @@ type history struct {
 	crowded  bool // few finished tasks are kept
 
 	// What the clients and workers know.
-	actor       string            // token of the current action, or empty
-	tokens      map[string]string // the newest ID for each name
-	maps        map[string]dice   // chooses the options of a map's tasks, by job
-	reads       map[AttemptRef][]Stamp
-	drafts      map[AttemptRef]Draft
-	incarnation uint64   // the newest
-	lastRefused uint64   // the newest incarnation from before a restore
-	recent      [][]byte // encoded commands
-	lastStep    string
-	sprinters   map[uint64]*sprinter // by the number of their sprint
-	model       modelLoop
+	actor           string            // token of the current action, or empty
+	tokens          map[string]string // the newest ID for each name
+	maps            map[string]dice   // chooses the options of a map's tasks, by job
+	reads           map[AttemptRef][]Stamp
+	drafts          map[AttemptRef]Draft
+	incarnation     uint64   // the newest
+	lastRefused     uint64   // the newest incarnation from before a restore
+	recent          [][]byte // encoded commands
+	lastStep        string
+	fastPathMembers map[uint64]*fastPathLeader // by the number of their fast-path run
+	model           modelLoop
 
 	edit func(Command) // changes each command before it is applied, or is nil
 
@@ -101,7 +101,7 @@ type fault struct {
 func newHistory(p *plan, level uint64) *history {
 	return &history{plan: p, level: level, dice: dice(p.seed), now: 1e18, tokens: map[string]string{},
 		maps: map[string]dice{}, reads: map[AttemptRef][]Stamp{}, drafts: map[AttemptRef]Draft{}, tookEffect: map[string]bool{},
-		sprinters: map[uint64]*sprinter{}, model: modelLoop{drafts: map[modelDraft]uint64{}}}
+		fastPathMembers: map[uint64]*fastPathLeader{}, model: modelLoop{drafts: map[modelDraft]uint64{}}}
 }
 
 func (h *history) play() *history {
@@ -258,7 +258,7 @@ func (h *history) do(c Command) Result {
 			h.logCommand(c)
 		}
 		results = append(results, r.state.Step(decoded))
-		if !h.plan.has(sprints) {
+		if !h.plan.has(fastPaths) {
 			KeepInLog(r.state, c)
 		}
 	}

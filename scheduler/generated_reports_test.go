@@ -103,7 +103,7 @@ func (h *history) running() []*Task {
 }
 
 func (h *history) reportAny() bool {
-	h.leadSprints()
+	h.leadFastPaths()
 	t := h.pickTask(h.running())
 	return t != nil && h.report(t)
 }

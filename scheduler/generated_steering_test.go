@@ -233,7 +233,7 @@ func (leftovers) follow(h *history, _ *event) {
 func TestGeneratedSteering(t *testing.T) {
 	about := steeringSubject
 	about.without = []string{"model loop"}
-	about.features = slices.Concat(about.features, []string{sprints, "subtasks", "object removes itself"})
+	about.features = slices.Concat(about.features, []string{fastPaths, "subtasks", "object removes itself"})
 	about.frequent = slices.Concat(about.frequent, []string{"objects", "effect in a round", "request", "named timer"})
 	playStretches(t, &about, seeds.Range(15, 300))
 }
@@ -242,11 +242,11 @@ func TestGeneratedSteering(t *testing.T) {
 func TestGeneratedSteeringKeepsRoundsWhole(t *testing.T) {
 	about := &subject{name: "one steered loop", isPure: true,
 		features: []string{cutRound, requestStores, "start a worker", "lose a worker", "lost draft", "new leader", "failure", "killed client",
-			"slow client", "earlier level", sprints, "early end of a sprint", "small portions", "busy entry", "shared entry", defaultInterval},
+			"slow client", "earlier level", fastPaths, "early end of a sprint", "small portions", "busy entry", "shared entry", defaultInterval},
 		frequent: []string{"run rounds", "model loop", "store now and then", setGroup, "step in a loop"}}
 	var hidden, changes int
 	for seed := range seeds.Range(3, 60) {
-		for _, lacking := range [][]string{nil, {sprints}, {"store now and then", sprints}, {"store now and then", defaultInterval}} {
+		for _, lacking := range [][]string{nil, {fastPaths}, {"store now and then", fastPaths}, {"store now and then", defaultInterval}} {
 			p := newPlanAbout(about, seed).without(lacking...)
 			p.script = (*history).finishModelLoop
 			h := p.play()

@@ -43,7 +43,7 @@ func (h *history) runRounds() (reported bool) {
 		h.runLoop(oneOf(h, "which", h.loopID(), h.freshID()))
 	}
 	for i := range 2 + h.roll("reports", 14) {
-		h.using(h.nth(i), func() { h.leadSprints() })
+		h.using(h.nth(i), func() { h.leadFastPaths() })
 		running := slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.DraftOf(t).Cell == nil })
 		if len(running) == 0 {
 			break
@@ -125,7 +125,7 @@ func (a *attempt) keepDraft() {
 		a.Delta = delta
 		a.Delta.Put = append(a.Delta.Put, Item{Key: storeMark(d.Stretch), Value: []byte{1}})
 		a.Delta.Sort()
-	case d.OpensSprint != 0:
+	case d.OpensFastPath != 0:
 		a.runNoCode()
 	case d.Stretch != 0:
 		a.Delta = Delta{}
@@ -353,7 +353,7 @@ func (k *watchedStretch) hasEnded(h *history) bool {
 // Timers, requests, chosen IDs and removals meet stretches, their stores and their losses.
 func TestGeneratedEffectsOfStretches(t *testing.T) {
 	about := &subject{name: "effects of stretches", without: []string{"model loop"},
-		features: []string{"loop", defaultInterval, sprints, "lost draft", "lose a worker", "failure", "resumption", "subtasks", "object removes itself"},
+		features: []string{"loop", defaultInterval, fastPaths, "lost draft", "lose a worker", "failure", "resumption", "subtasks", "object removes itself"},
 		frequent: []string{"run rounds", "objects", "effect in a round", "request", "named timer", "subtask with an ID"}}
 	if playStretches(t, about, seeds.Range(20, 300)).effects == 0 && HasUsualSeed() {
 		t.Error("no store has had a timer or a reply")

@@ -19,7 +19,7 @@ import (
 //	tasks, jobs, steps,        the actions of users and operators, by subject
 //	services, access, operation
 //	stretches                  loops that store now and then, with their promises
-//	sprints                    the leader that runs their rounds, and a loop whose result is known
+//	fastPaths                  the leader that runs their rounds, and a loop whose result is known
 //	steering                   changes, cuts and readers of a loop that runs
 //	marks                      what a loop tells a script that starts again
 //	cautions                   the facts that follow the failure of a task

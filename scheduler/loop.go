@@ -126,7 +126,7 @@ func (s *State) advanceLoop(x *loops.Step) {
 		s.beginStretch(x)
 		s.footholds.LayOut(seats, s.moment())
 		x.BeginRound(s.moment())
-		s.considerSprint(x)
+		s.considerFastPath(x)
 	}
 	s.createParts(x)
 	if x.LacksParts() || x.NeedsRepair() {
@@ -165,7 +165,7 @@ func (s *State) createParts(x *loops.Step) {
 		part, r := s.partOf(x, position)
 		// Full memory holds up only the first part of a round. A round that has begun must end,
 		// because only its end frees the memory of its messages.
-		beginsRound := r.Code == record.OK && position == 0 && !x.Stretch.IsIn(record.ReportingSprint)
+		beginsRound := r.Code == record.OK && position == 0 && !x.Stretch.IsIn(record.ReportingFastPath)
 		if beginsRound && s.memoryIsFull() && s.addsToBacklog(part) {
 			r = s.lackOfMemory(x.By)
 		}
@@ -322,18 +322,18 @@ func (s *State) Membership(name string) Membership {
 	return m
 }
 
-// considerSprint lets the tasks of a round that has just begun open a sprint, if they can.
-func (s *State) considerSprint(x *loops.Step) {
+// considerFastPath lets the tasks of a round that has just begun open a fast-path run, if they can.
+func (s *State) considerFastPath(x *loops.Step) {
 	h := &x.Stretch
 	mayPay := x.Round > h.Rest.Until && x.Round < x.LastOfStretch()
-	if s.Level < since.SprintedRounds || h.Phase != record.Drafting || !mayPay {
+	if s.Level < since.FastPathRounds || h.Phase != record.Drafting || !mayPay {
 		return
 	}
-	if !s.callsPassFreely(x) || !s.holders.CanSprint(x, &s.access.Tokens) || x.MayLoseLetterFiles(s.workers.List, s.Level) {
+	if !s.callsPassFreely(x) || !s.holders.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseLetterFiles(s.workers.List, s.Level) {
 		return
 	}
 	s.Order++
-	h.Sprint = record.Sprint{Phase: record.OpeningSprint, Number: s.Order, First: x.Round}
+	h.FastPath = record.FastPath{Phase: record.OpeningFastPath, Number: s.Order, First: x.Round}
 }
 
 // callsPassFreely reports whether the farm would accept and start each call of a loop as a task.

@@ -109,14 +109,14 @@ func (s *State) obstacleToStretch(x *loops.Step) record.StoreCause {
 // endDraftedRound follows a complete round of a stretch with the next one, or with the store.
 func (s *State) endDraftedRound(x *loops.Step) {
 	h := &x.Stretch
-	if h.IsIn(record.OpeningSprint) {
-		if s.holders.BeginSprint(x, &s.access.Tokens, s.Clock) {
-			s.emit(record.Effect{Kind: record.SprintBegan})
+	if h.IsIn(record.OpeningFastPath) {
+		if s.holders.BeginFastPath(x, &s.access.Tokens, s.Clock) {
+			s.emit(record.Effect{Kind: record.FastPathBegan})
 		}
 		return
 	}
-	x.Superstep = max(x.Superstep, h.Sprint.Superstep) // the next layout asks whether the round has sent messages
-	h.Sprint = record.Sprint{}
+	x.Superstep = max(x.Superstep, h.FastPath.Superstep) // the next layout asks whether the round has sent messages
+	h.FastPath = record.FastPath{}
 	s.holders.MeasureRound(x, s.moment())
 	s.holders.JudgeRound(x, h.Pace.Elapsed(s.Clock), s.Level)
 	h.Pace.StopClock(s.Clock, &h.Pace.Round)
@@ -132,7 +132,7 @@ func (s *State) endDraftedRound(x *loops.Step) {
 		return
 	}
 	x.BeginRound(s.moment())
-	s.considerSprint(x)
+	s.considerFastPath(x)
 }
 
 // advanceStretch continues a store. It reports whether the rounds of the loop can go on in the log.
@@ -143,7 +143,7 @@ func (s *State) advanceStretch(x *loops.Step) bool {
 	if x.Stretch.Phase == record.Committing {
 		s.advanceCommit(x)
 	}
-	return x.Stretch.Phase == record.Closed || (x.Stretch.Phase == record.Drafting && !x.Stretch.IsIn(record.Sprinting))
+	return x.Stretch.Phase == record.Closed || (x.Stretch.Phase == record.Drafting && !x.Stretch.IsIn(record.OnFastPath))
 }
 
 // applyToStretch deals with a report that ends a stretch, has effects to withhold, or is a part of a store.
@@ -169,7 +169,7 @@ func (s *State) applyToStretch(t *record.Task, c *record.Complete, n *record.Nam
 
 // keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the draft.
 func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
-	s.steps.JudgeForSprint(t, c, s.Level)
+	s.steps.JudgeForFastPath(t, c, s.Level)
 	x := s.steps.StretchOf(t)
 	if x == nil {
 		s.change(n, t, &c.Delta)
@@ -218,12 +218,12 @@ func (s *State) DraftOf(t *record.Task) (d record.Draft) {
 		d.Stretch, d.Stores = h.Number, x.IsStoreTask(t)
 		d.Count = h.Drafts[x.Positions[t.Namespace]] + uint64(max(ahead, 0))
 	}
-	if x.OpensSprint(t) {
-		d.OpensSprint = h.Sprint.Number
+	if x.OpensFastPath(t) {
+		d.OpensFastPath = h.FastPath.Number
 	}
-	if x.ReportsSprint(t) {
-		d.ReportsSprint, d.LastSuperstep = h.Sprint.Number, h.Sprint.Superstep
-		d.Unheard = slices.Contains(h.Sprint.Unheard, t.Worker)
+	if x.ReportsFastPath(t) {
+		d.ReportsFastPath, d.LastSuperstep = h.FastPath.Number, h.FastPath.Superstep
+		d.Unheard = slices.Contains(h.FastPath.Unheard, t.Worker)
 	}
 	return d
 }
@@ -456,7 +456,7 @@ func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
 		n.Loops = append(n.Loops, x.ID)
 		if !n.HasRounds && s.holders.CanStillStore(x) {
 			n.Awaited, n.Storing = x.ID, x.Stretch.Phase == record.Storing
-			n.HasRounds = x.HasUnstoredRounds() || x.Stretch.IsIn(record.Sprinting) // the log lags behind a sprint
+			n.HasRounds = x.HasUnstoredRounds() || x.Stretch.IsIn(record.OnFastPath) // the log lags behind a fast-path run
 		}
 	}
 	return n
@@ -466,9 +466,9 @@ func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
 // with its next task. A holder that has reported its draft has a version that will get other content.
 func (s *State) revokeStretch(x *loops.Step) {
 	x.Stretch.Enter(record.Discarding)
-	if p := &x.Stretch.Sprint; p.Phase != record.NoSprint {
-		s.emit(record.Effect{Kind: record.SprintDropped, Version: p.Number})
-		*p = record.Sprint{}
+	if p := &x.Stretch.FastPath; p.Phase != record.NoFastPath {
+		s.emit(record.Effect{Kind: record.FastPathDropped, Version: p.Number})
+		*p = record.FastPath{}
 	}
 	for _, name := range x.Group {
 		n := s.namespaces.Get(name)

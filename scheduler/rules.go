@@ -99,7 +99,7 @@ func rowOf(c record.Command) row {
 	case *record.AdoptWork, *record.As, *record.Tick, *record.FoundCluster,
 		*record.NodeStarted, *record.SetShift, *record.SetFull, *record.SetMemory,
 		*record.EndUploads, *record.FenceUploads, *record.FireSchedule, *record.Speculate,
-		*record.WorkerHost, *record.FreeFiles, *record.AdvanceSprint, *record.StoreLoops:
+		*record.WorkerHost, *record.FreeFiles, *record.AdvanceFastPath, *record.StoreLoops:
 		return &nodeRules
 	case *record.EndPause:
 		return &endPauseRules

@@ -26,7 +26,7 @@ func (s *State) advanceStep(x *loops.Step) {
 	if s.steps.Open[x.ID] != x {
 		return
 	}
-	defer s.holders.CountSprinters(x)
+	defer s.holders.CountFastPathMembers(x)
 	if x.Stretch.Phase == record.Lost {
 		s.revokeStretch(x)
 	}
@@ -93,7 +93,7 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 			x.LendOptions(t, s.Level)
 			x.FollowMessage(t, s.Level)
 			s.holders.StoreBeforePausedMessage(x, t, s.Level)
-			x.CountSprintedSupersteps(t, parent)
+			x.CountFastPathSupersteps(t, parent)
 			s.latecomers.KeepOrderOfSending(t, &s.steps)
 		}
 	case parent != nil && parent.Link() == nil && s.Level >= since.RecordedSteps:

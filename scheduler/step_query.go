@@ -209,7 +209,7 @@ func (s *State) describeStandstill(x *loops.Step) string {
 	isGivenUp := x.Ending || x.Undone
 	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp
 	hasOtherReason := x.NeedsRepair() || x.Refusal != "" || s.pause.on
-	willAdvance := x.Admitted > 0 || x.Wake != 0 || x.Pending || x.Stretch.IsIn(record.Sprinting)
+	willAdvance := x.Admitted > 0 || x.Wake != 0 || x.Pending || x.Stretch.IsIn(record.OnFastPath)
 	if !isInRound || hasOtherReason || willAdvance {
 		return ""
 	}
@@ -269,23 +269,24 @@ func (s *State) nextTasksOf(x *loops.Step) (list []*record.Task) {
 	return list
 }
 
-// Sprints returns the sprints that the leader runs or has ended. A sprint writes few entries, so the clock of
-// the state is behind. The caller therefore passes the present log time.
-func (s *State) Sprints(now int64) (list []record.SprintInfo) {
+// FastPaths returns the fast-path runs that the leader runs or has ended. A fast-path run writes
+// few entries, so the clock of the state is behind. The caller therefore passes the present log
+// time.
+func (s *State) FastPaths(now int64) (list []record.FastPathInfo) {
 	at := s.moment()
 	at.Now = max(at.Now, now)
 	for _, x := range s.steps.Loops {
 		h := &x.Stretch
-		if !h.IsIn(record.Sprinting) && !h.IsIn(record.ReportingSprint) {
+		if !h.IsIn(record.OnFastPath) && !h.IsIn(record.ReportingFastPath) {
 			continue
 		}
-		v := record.SprintInfo{Loop: x.ID, Number: h.Sprint.Number, Group: x.Group, Round: x.Round, Told: h.Sprint.Told, Ended: h.IsIn(record.ReportingSprint)}
+		v := record.FastPathInfo{Loop: x.ID, Number: h.FastPath.Number, Group: x.Group, Round: x.Round, Told: h.FastPath.Told, Ended: h.IsIn(record.ReportingFastPath)}
 		v.Attached = x.Task.Options.Attached
 		if !v.Ended {
 			v.Last, v.Until, v.Stops = x.LastOfStretch(), h.DueAt(), x.StopsAfterRound() || x.Cut.IsOrdered()
 			v.EndsWithRound = v.Stops || s.obstacleToStretch(x) != record.NoCause
 			v.EndsWithSuperstep = !s.callsPassFreely(x)
-			s.holders.JudgeSprint(x, &v, at)
+			s.holders.JudgeFastPath(x, &v, at)
 		}
 		list = append(list, v)
 	}

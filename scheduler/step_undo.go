@@ -69,7 +69,7 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 		return r
 	}
 	running := s.runningWhere(func(t *record.Task) bool { return s.steps.Of(t) == x })
-	if len(running) > 0 || x.Stretch.Phase == record.Committing || x.Stretch.IsIn(record.Sprinting) {
+	if len(running) > 0 || x.Stretch.Phase == record.Committing || x.Stretch.IsIn(record.OnFastPath) {
 		if x.IsLoop() {
 			return record.Refuse(record.Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.ID)
 		}

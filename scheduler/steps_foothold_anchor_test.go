@@ -195,7 +195,7 @@ func TestCrowdOfLoopsAdvancesAlike(t *testing.T) {
 	for _, slots := range [][]uint32{{4}, {1, 1, 1, 1}} {
 		t.Run(fmt.Sprint(slots), func(t *testing.T) {
 			f := newSharedFarm(t, since.FirmAnchors, slots...)
-			x := simulation{members: 2, every: hour, sprints: true}
+			x := simulation{members: 2, every: hour, fastPaths: true}
 			for i := range 40 {
 				f.openLoop(fmt.Sprint("l", i), x, 0)
 				f.takes[fmt.Sprint("l", i)] = 20 * millisecond

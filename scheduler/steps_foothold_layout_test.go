@@ -114,7 +114,7 @@ func TestWorkerWithAMemberCausesNoFurtherStore(t *testing.T) {
 // beginRing runs a ring with a long interval into its first stretch.
 func beginRing(t *testing.T, level uint64, x simulation, slots ...uint32) *sharedFarm {
 	f := newSharedFarm(t, level, slots...)
-	f.hasRing, x.every, x.sprints = true, hour, true
+	f.hasRing, x.every, x.fastPaths = true, hour, true
 	f.openLoop("l", x, 0)
 	f.takes["l"] = 2 * millisecond
 	f.run(record.Second / 5)
@@ -126,7 +126,7 @@ func (f *sharedFarm) store() {
 	f.wait(hour)
 	clear(f.ends)
 	clear(f.arrived)
-	f.endSprints()
+	f.endFastPaths()
 	f.run(record.Second / 5)
 }
 
@@ -195,8 +195,8 @@ func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
 	}
 }
 
-// The last round of a sprint has sent messages, although the log has seen none.
-func TestLargeMembersOfASprintGetNewBlocks(t *testing.T) {
+// The last round of a fast-path run has sent messages, although the log has seen none.
+func TestLargeMembersOfAFastPathGetNewBlocks(t *testing.T) {
 	f := beginRing(t, since.FirmAnchors, simulation{members: 12, bytes: 300 << 10}, 1, 1)
 	f.wantLayout("000000111111")
 	f.join("w2", 1)
@@ -207,7 +207,7 @@ func TestLargeMembersOfASprintGetNewBlocks(t *testing.T) {
 func TestLayoutLeavesASickWorkerOut(t *testing.T) {
 	f := newSharedFarm(t, since.KeptSeats, 1, 1, 1)
 	f.sick = "w1"
-	f.openLoop("l", simulation{members: 40, every: hour, retries: 5, sprints: true}, 0)
+	f.openLoop("l", simulation{members: 40, every: hour, retries: 5, fastPaths: true}, 0)
 	f.run(5 * record.Second)
 	if len(f.state.SetAsideFor(f.state.Worker("w1"))) == 0 {
 		t.Fatal("w1 is not set aside")

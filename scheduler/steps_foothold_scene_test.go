@@ -16,8 +16,8 @@ import (
 const returnAfter = 100 * millisecond
 
 // sharedFarm is a scene with simulated time, whose workers behave like real ones. They divide their
-// slots between lanes, and return those that wait for too long, unless these have a draft.
-// It also plays the leader of sprints, see steps_foothold_sprint_test.go.
+// slots between lanes, and return those that wait for too long, unless these have a draft. It also
+// plays the leader of the fast path, see steps_foothold_fastpath_test.go.
 type sharedFarm struct {
 	*scene
 	arrived, ends map[record.AttemptRef]int64
@@ -26,7 +26,7 @@ type sharedFarm struct {
 	hasRing       bool             // each part sends a message to the next member
 	reloads       bool             // the state is loaded again after each entry
 	sick          string           // the worker on which each attempt fails
-	sprints       map[uint64]*playedSprint
+	fastPaths     map[uint64]*playedFastPath
 	allowances    map[record.AttemptRef]allowance
 }
 
@@ -36,7 +36,7 @@ type allowance struct{ guestSlots, stretchSlots int }
 // newSharedFarm returns a farm with the workers w0, w1, … and the given slots.
 func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
 	f := &sharedFarm{scene: &scene{state: mustLoad(plainRecords{}), t: t}, arrived: map[record.AttemptRef]int64{}, ends: map[record.AttemptRef]int64{},
-		takes: map[string]int64{}, busy: map[string]int64{}, sprints: map[uint64]*playedSprint{}, allowances: map[record.AttemptRef]allowance{}}
+		takes: map[string]int64{}, busy: map[string]int64{}, fastPaths: map[uint64]*playedFastPath{}, allowances: map[record.AttemptRef]allowance{}}
 	f.wait(1000 * record.Second)
 	f.do(&record.RaiseLevel{Level: level})
 	for i, n := range slots {
@@ -60,12 +60,12 @@ func (f *sharedFarm) join(id string, slots uint32, labels ...string) {
 
 // simulation describes a loop.
 type simulation struct {
-	members int
-	every   int64 // OpenStep.StoreEvery
-	bytes   int   // of each member
-	options *record.TaskOptions
-	retries uint32
-	sprints bool // otherwise the rounds of its stretches stay in the log
+	members   int
+	every     int64 // OpenStep.StoreEvery
+	bytes     int   // of each member
+	options   *record.TaskOptions
+	retries   uint32
+	fastPaths bool // otherwise the rounds of its stretches stay in the log
 }
 
 func memberOf(loop string, position int) string { return fmt.Sprint(loop, "-", position) }
@@ -84,7 +84,7 @@ func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
 	}
 	f.takes[id] = 50 * millisecond
 	f.do(c)
-	if !x.sprints {
+	if !x.fastPaths {
 		KeepInLog(f.state, c)
 	}
 }
@@ -125,7 +125,7 @@ func (f *sharedFarm) durationOf(t *record.Task) int64 {
 // runsPart reports whether a task runs the code of a loop.
 func (f *sharedFarm) runsPart(t *record.Task) bool {
 	x := f.state.steps.Of(t)
-	return t.IsPart() && !f.state.DraftOf(t).Stores && !x.OpensSprint(t) && !x.ReportsSprint(t)
+	return t.IsPart() && !f.state.DraftOf(t).Stores && !x.OpensFastPath(t) && !x.ReportsFastPath(t)
 }
 
 func refOf(t *record.Task) record.AttemptRef { return record.AttemptRef{Task: t.ID, Number: t.Attempt} }
@@ -216,7 +216,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 	}
 	for _, e := range queue {
 		t := e.task
-		if t == nil || f.state.DraftOf(t).Count > 0 || f.state.steps.Of(t).OpensSprint(t) {
+		if t == nil || f.state.DraftOf(t).Count > 0 || f.state.steps.Of(t).OpensFastPath(t) {
 			continue
 		}
 		if isOwed := f.state.steps.StretchOf(t) == nil && f.allowances[refOf(t)].stretchSlots > 0 && room(t) > 0; isOwed {
@@ -247,7 +247,7 @@ func (f *sharedFarm) success(t *record.Task) *record.Complete {
 func (f *sharedFarm) run(duration int64) {
 	f.t.Helper()
 	for end := f.now + duration; f.now < end; {
-		f.leadSprints()
+		f.leadFastPaths()
 		next := end
 		if at := f.state.NextDeadline(); at != 0 {
 			next = min(next, max(at, f.now))
@@ -267,7 +267,7 @@ func (f *sharedFarm) run(duration int64) {
 			next = min(next, f.arrived[refOf(t)]+returnAfter)
 		}
 		needsEntry := true
-		if at := f.nextEventOfSprints(); at < next {
+		if at := f.nextEventOfFastPaths(); at < next {
 			next, needsEntry = at, false
 		}
 		for _, t := range running {

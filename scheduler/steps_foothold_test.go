@@ -23,7 +23,7 @@ var kindsOfLoop = map[string]simulation{
 	"small":  {members: 4},
 	"large":  {members: 4, bytes: 300 << 10},
 	"drafts": {members: 4, every: hour},
-	"sprint": {members: 4, every: hour, sprints: true},
+	"sprint": {members: 4, every: hour, fastPaths: true},
 }
 
 func forEachLoop(t *testing.T, test func(*testing.T, simulation)) {
@@ -104,8 +104,8 @@ func TestLoopAloneIsAsFastAsAtLevel10(t *testing.T) {
 				t.Errorf("level %d: the farm asks for an entry in %d ns", level, at-f.now)
 			}
 		}
-		if x.sprints {
-			made[1]++ // the opening takes time, and the scene has no slow log that a sprint would avoid
+		if x.fastPaths {
+			made[1]++ // the opening takes time, and the scene has no slow log that a fast-path run would avoid
 		}
 		if made[1] < made[0] {
 			t.Errorf("the loop has made %v rounds, and %v at level 10", made[1], made[0])
@@ -347,7 +347,7 @@ func TestHaltedLoopKeepsNothing(t *testing.T) {
 			x.Rounds = f.roundOf(x)
 		},
 		"failed": func(f *sharedFarm) {
-			f.endSprints()
+			f.endFastPaths()
 			f.do(asFailure(f.success(f.state.Head("l-0"))))
 			f.run(2 * record.Second) // a stretch computes its rounds again
 		},

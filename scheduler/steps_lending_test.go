@@ -101,7 +101,7 @@ func TestLoanOutlastsThePartsAndFollowsAResumption(t *testing.T) {
 	}
 }
 
-func TestLoopWithFilesAvoidsSprintsOnEarlierWorkers(t *testing.T) {
+func TestLoopWithFilesAvoidsFastPathsOnEarlierWorkers(t *testing.T) {
 	for _, keepsFiles := range []bool{false, true} {
 		s := newStretchSceneOfLevel(t, since.LentToMessages)
 		c := stretchedLoop(9, false)

@@ -179,18 +179,18 @@ func TestCutIsRefusedWhileTheLoopCannotStore(t *testing.T) {
 	s.refused(&record.ChangeStep{ID: "l", Change: record.CutRound}, record.Conflict, "farm queue resume default")
 }
 
-func TestCutWaitsForTheEndOfASprint(t *testing.T) {
+func TestCutWaitsForTheEndOfAFastPath(t *testing.T) {
 	s := newStretchSceneOfLevel(t, since.CutRounds)
-	s.maySprint = true
-	s.do(stretchedLoop(sprintedLoopRounds, false))
+	s.mayUseFastPath = true
+	s.do(stretchedLoop(fastPathLoopRounds, false))
 	s.runToEnd()
 	s.cutRound()
-	s.endSprint(7, record.SprintEnd{})
-	s.wantSprintFrom(2)
-	if v := s.sprint(); v.Last != 6 || v.EndsWithRound {
+	s.endFastPath(7, record.FastPathEnd{})
+	s.wantFastPathFrom(2)
+	if v := s.fastPath(); v.Last != 6 || v.EndsWithRound {
 		t.Fatalf("the loop catches up with the sprint %+v", v)
 	}
-	s.endSprint(6, record.SprintEnd{Superstep: 1})
+	s.endFastPath(6, record.FastPathEnd{Superstep: 1})
 	s.runToEnd()
 	s.wantRounds(record.Cancelled, 6)
 }

@@ -125,7 +125,7 @@ func TestRemovalCommitsWithItsRound(t *testing.T) {
 	s.wantLog("c1", logAfter(5))
 }
 
-func TestSubtaskDependsOnACallOfASprint(t *testing.T) {
+func TestSubtaskDependsOnACallOfAFastPath(t *testing.T) {
 	x := &loops.Step{ID: "l"}
 	after := func(id string) *record.Submit {
 		return &record.Submit{ID: "l/r1-0-p/2", Options: &record.TaskOptions{Timing: record.Timing{After: []string{id}}}}

@@ -135,16 +135,16 @@ func TestRoundsAreOrdinaryOnlyBrieflyAfterARequest(t *testing.T) {
 	})
 }
 
-func TestRequestEndsASprint(t *testing.T) {
+func TestRequestEndsAFastPath(t *testing.T) {
 	s := newStretchSceneOfLevel(t, since.RequestedStores)
-	s.maySprint = true
-	s.do(stretchedLoop(sprintedLoopRounds, false))
+	s.mayUseFastPath = true
+	s.do(stretchedLoop(fastPathLoopRounds, false))
 	s.runToEnd()
 	s.do(&record.StoreLoops{Loops: s.state.StoresBefore(stretchedLoop(20, false)).Loops})
-	if !s.sprint().EndsWithRound {
+	if !s.fastPath().EndsWithRound {
 		t.Fatal("the sprint goes on")
 	}
-	s.endSprint(25, record.SprintEnd{Superstep: 1})
+	s.endFastPath(25, record.FastPathEnd{Superstep: 1})
 	s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
 	s.wantRounds(record.Running, 25)
 	s.refused(stretchedLoop(20, false), record.Conflict, "has reached round")
@@ -261,16 +261,16 @@ func TestSlowRoundsAreStored(t *testing.T) {
 	}
 }
 
-func TestSlowRoundEndsASprint(t *testing.T) {
+func TestSlowRoundEndsAFastPath(t *testing.T) {
 	s := newStretchSceneOfLevel(t, since.RequestedStores)
-	s.maySprint = true
-	s.do(stretchedLoop(sprintedLoopRounds, false))
+	s.mayUseFastPath = true
+	s.do(stretchedLoop(fastPathLoopRounds, false))
 	s.runToEnd()
 	for round, took := range []int64{record.Second, 11 * record.Second} {
 		c := s.progress(uint64(round) + 5)
 		c.Slowest = took
 		s.do(c)
-		if ends := s.sprint().EndsWithRound; ends != (took > record.DefaultDrainTimeout) {
+		if ends := s.fastPath().EndsWithRound; ends != (took > record.DefaultDrainTimeout) {
 			t.Errorf("after a round of %d ns, the sprint ends: %t", took, ends)
 		}
 	}

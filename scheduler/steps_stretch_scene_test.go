@@ -24,17 +24,17 @@ import (
 // the log of its namespace, and sends that round to the next namespace. Any other task appends its body.
 type stretchScene struct {
 	*scene
-	drafts      map[string]keptDraft // by namespace
-	incarnation uint64
-	sendsTo     string // each part also sends to this namespace, unless it is empty
-	maySprint   bool
+	drafts         map[string]keptDraft // by namespace
+	incarnation    uint64
+	sendsTo        string // each part also sends to this namespace, unless it is empty
+	mayUseFastPath bool
 }
 
 // do applies a command that must succeed.
 func (s *stretchScene) do(c record.Command) {
 	s.t.Helper()
 	s.scene.do(c)
-	if !s.maySprint {
+	if !s.mayUseFastPath {
 		KeepInLog(s.state, c)
 	}
 }
@@ -42,7 +42,7 @@ func (s *stretchScene) do(c record.Command) {
 type keptDraft struct {
 	stretch, epoch, count uint64
 	log                   string
-	sprintsFrom           uint64 // round
+	fastPathsFrom         uint64 // round
 }
 
 // interval is the StoreEvery of stretchedLoop. The clock of a scene moves only when a test waits.
@@ -151,12 +151,12 @@ func (s *stretchScene) run(t *record.Task) *record.Complete {
 	}
 	switch round, position, _ := s.state.RoundOf(t); {
 	case d.Stores:
-	case d.OpensSprint != 0:
-		kept.sprintsFrom = round
-	case d.ReportsSprint != 0 && d.LastSuperstep > 0:
-		kept.log += strings.TrimPrefix(logAfter(round), logAfter(kept.sprintsFrom-1))
-	case d.ReportsSprint != 0:
-		kept.log += strings.TrimPrefix(logAfter(round-1), logAfter(kept.sprintsFrom-1))
+	case d.OpensFastPath != 0:
+		kept.fastPathsFrom = round
+	case d.ReportsFastPath != 0 && d.LastSuperstep > 0:
+		kept.log += strings.TrimPrefix(logAfter(round), logAfter(kept.fastPathsFrom-1))
+	case d.ReportsFastPath != 0:
+		kept.log += strings.TrimPrefix(logAfter(round-1), logAfter(kept.fastPathsFrom-1))
 		fallthrough // the last superstep has run the parts
 	case t.IsPart() && strings.HasPrefix(t.ID, "l/"):
 		kept.log += fmt.Sprint(" ", round)

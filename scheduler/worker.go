@@ -56,7 +56,7 @@ func (s *State) workerUp(c *record.WorkerUp) record.Result {
 		s.health.SetHost(w, c.Host)
 	}
 	s.offerWholeLifetime(w)
-	s.holders.CountReturnedSprinters(w)
+	s.holders.CountReturnedFastPathMembers(w)
 	return record.Result{Code: record.OK}
 }
 
@@ -72,7 +72,7 @@ func (s *State) workerLost(c *record.WorkerLost) record.Result {
 
 // loseWorker takes all tasks from a lost worker.
 func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bool, cause string) {
-	w.Sprinters = nil
+	w.FastPathMembers = nil
 	s.health.Forget(w)
 	s.workers.SetUnseen(w, nil)
 	s.loseRivals(w, nil, cause)

@@ -175,7 +175,7 @@ var promises = []promise{
 			{"scheduler/job.go", "\tcase j.Fold == \"\":", "\tcase j.Fold == \"\" || t.Attempt > 1:"},
 		}},
 		{"placed-messages", "the placement of a loop changes the order of its messages", simulation{steps, "stretch"}, []edit{
-			{"internal/agent/attempts/sprint_superstep.go", "cmp.Compare(a[0].From, b[0].From)", "0"},
+			{"internal/agent/attempts/fastpath_superstep.go", "cmp.Compare(a[0].From, b[0].From)", "0"},
 		}},
 		{"stale-product", "a stage reuses a result although its earlier product has changed", simulation{pipelines, "stage"}, []edit{
 			{"scheduler/pipeline_wait.go", "found.sum = x.hashAfter(found.sum)", "_ = x.hashAfter(found.sum)"},

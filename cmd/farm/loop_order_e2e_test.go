@@ -142,8 +142,8 @@ func (l *mixLoop) command(every string, flags ...string) []string {
 	return slices.Concat([]string{"submit", "--id", l.id, "--ns", l.group(), "--rounds", fmt.Sprint(mixEndless), "--store-every", every}, flags, l.code)
 }
 
-// sprintedRounds returns the rounds of all loops that have run in the memory of a leader.
-func (l *mixLoop) sprintedRounds() (sum float64) {
+// fastPathRounds returns the rounds of all loops that have run in the memory of a leader.
+func (l *mixLoop) fastPathRounds() (sum float64) {
 	series := regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} (\S+)$`)
 	for _, match := range series.FindAllStringSubmatch(metricsOfAllNodes(l.T, l.nodes), -1) {
 		count, _ := strconv.ParseFloat(match[1], 64) // an error reads as no round
@@ -152,9 +152,9 @@ func (l *mixLoop) sprintedRounds() (sum float64) {
 	return sum
 }
 
-func (l *mixLoop) awaitSprint() {
-	before := l.sprintedRounds()
-	await(l.T, "rounds in memory", func() bool { return l.sprintedRounds() > before })
+func (l *mixLoop) awaitFastPath() {
+	before := l.fastPathRounds()
+	await(l.T, "rounds in memory", func() bool { return l.fastPathRounds() > before })
 }
 
 // wantModel compares the namespaces and the output with the model at the stored round.
@@ -192,9 +192,9 @@ func TestMessagesKeepTheirOrderWhenRoundsReturnToTheLog(t *testing.T) {
 	} {
 		t.Run(row.id, func(t *testing.T) {
 			l := &mixLoop{loopFarm: loopFarm{t, dir}, nodes: nodes, id: row.id, seed: 1000 * seed}
-			before := l.sprintedRounds()
+			before := l.fastPathRounds()
 			row.run(l)
-			if l.sprintedRounds() == before {
+			if l.fastPathRounds() == before {
 				t.Error("no round has run in memory")
 			}
 		})
@@ -257,7 +257,7 @@ func (l *mixLoop) writesFiles() {
 	l.wantNoLoss(l.id, "")
 }
 
-// Each command meets a sprint in a superstep that chance decides.
+// Each command meets a fast-path run in a superstep that chance decides.
 func (l *mixLoop) meetsOtherCommands() {
 	l.begin(true, mixEndless)
 	for _, commands := range [][][]string{
@@ -269,7 +269,7 @@ func (l *mixLoop) meetsOtherCommands() {
 		for _, command := range commands {
 			l.want(0, "", "", command...)
 		}
-		l.awaitSprint()
+		l.awaitFastPath()
 	}
 	l.want(0, "", "", "task", "cancel", l.id)
 	l.want(exitFailed, "", "it was stopped", "task", "wait", l.id)

@@ -13,7 +13,7 @@ func TestSecondCancelEndsARoundThatCannotEnd(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	startFarm(t, dir)
-	loopFarm{t, dir}.want(0, "", "", "queue", "set", "--concurrency", "99", "limited") // its loops do not sprint
+	loopFarm{t, dir}.want(0, "", "", "queue", "set", "--concurrency", "99", "limited") // its loops do not use the fast path
 	const setup = `import ("farm"; "time"); n, stuck := 0, true
 func Ping() { if names, me := farm.Group(); stuck { farm.Send(names[1-me], "Ping") } }`
 	for id, row := range map[string]struct{ queue, every, obstacle, state string }{

@@ -27,8 +27,9 @@ func (b *Big) Fill() {
 func (b *Big) Round() { b.Rounds += len(b.Noise) / 500_000 }
 `
 
-// A worker with a token gets only the chunks of its work. The rounds of a sprint are work, although they are no tasks.
-func TestWorkerWithATokenLoadsTheMembersOfASprint(t *testing.T) {
+// A worker with a token gets only the chunks of its work. The rounds of a fast-path run are work,
+// although they are no tasks.
+func TestWorkerWithATokenLoadsTheMembersOfAFastPath(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()
 	needSandbox(t)
@@ -51,8 +52,8 @@ func TestWorkerWithATokenLoadsTheMembersOfASprint(t *testing.T) {
 	if said := fresh.errs.String(); strings.Contains(said, "cannot fetch") {
 		t.Errorf("the worker has said:\n%s", said)
 	}
-	sprinted := regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} [1-9]`)
-	if !sprinted.MatchString(metricsOfAllNodes(t, nodes)) {
+	fastPath := regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} [1-9]`)
+	if !fastPath.MatchString(metricsOfAllNodes(t, nodes)) {
 		t.Error("no round has run in memory")
 	}
 }

@@ -46,8 +46,8 @@ func (g *Agent) startAttempts() {
 		if a == nil {
 			break
 		}
-		if a.ReportsSprint() {
-			g.reportSprint(a)
+		if a.ReportsFastPath() {
+			g.reportFastPath(a)
 			continue
 		}
 		switch e := g.executorFor(a); {

@@ -13,9 +13,10 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// In a sprint, one request can have further letters for the namespace. The child runs them one by one,
-// each like a request of its own, and merges their responses. It sends frameNextLetter before each. So
-// each letter gets the whole timeout, and the worker knows which one has ended the child.
+// On the fast path, one request can have further letters for the namespace. The child runs them one
+// by one, each like a request of its own, and merges their responses. It sends frameNextLetter
+// before each. So each letter gets the whole timeout, and the worker knows which one has ended the
+// child.
 
 // letter is a further message of a request.
 type letter struct {

@@ -138,7 +138,7 @@ func (e *cellExecutor) buildReport(cr *childRequest, res result) attempts.Report
 	switch {
 	case f == nil:
 		f = e.fillSuccess(r, a, res.response)
-		if f == nil && !a.InSprint {
+		if f == nil && !a.OnFastPath {
 			arguments, f = e.attachArguments(r.Submits)
 		}
 		if f != nil {

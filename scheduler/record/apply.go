@@ -67,8 +67,8 @@ const (
 	WorkerDismissed                        // the token of Worker has ended, so the worker was removed: end its session
 	Resumed                                // Task's lost attempt continues on Worker, which has returned
 	WorkerStopped                          // an operator has stopped Worker, so it was removed: tell it to end
-	SprintBegan                            // a loop has left its rounds to the leader, see State.Sprints
-	SprintDropped                          // the stretch of the sprint with the number Version is lost: tell its workers
+	FastPathBegan                          // a loop has left its rounds to the leader, see State.FastPaths
+	FastPathDropped                        // the stretch of the fast-path run with the number Version is lost: tell its workers
 )
 
 // Effect is an action that the leader must take. The pointers refer to the state. Read them

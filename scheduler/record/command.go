@@ -114,7 +114,7 @@ const (
 	cmdEndPause         = 210
 	cmdReceiveFiles     = 220
 	cmdFreeFiles        = 221
-	cmdAdvanceSprint    = 230
+	cmdAdvanceFastPath  = 230
 	cmdStoreLoops       = 235
 	cmdAdoptWork        = 245
 	CmdNewest           = cmdAdoptWork
@@ -260,13 +260,15 @@ type Complete struct {
 	// Shortage is empty unless the worker has too little memory for the stretches of the task's loop. The
 	// text tells the user the size, the limit and the setting. A shortage needs feature level 11.
 	Shortage string
-	// Notes has the outcomes of a member's calls in the last superstep of a sprint, see
-	// SprintEnd.Unheard. It needs feature level 11, unless it is empty.
+	// Notes has the outcomes of a member's calls in the last superstep of a fast-path run, see
+	// FastPathEnd.Unheard. It needs feature level 11, unless it is empty.
 	Notes [][]byte
-	// Oversized means with DraftLost that the report of a sprint would not fit into the log. It needs feature level 11.
+	// Oversized means with DraftLost that the report of a fast-path run would not fit into the log.
+	// It needs feature level 11.
 	Oversized bool
-	// Undraftable means that the task has done, or could do, what a stretch cannot keep: its code can wait or import
-	// namespaces, it has saved a checkpoint, or its namespace has sent messages to itself after its removal in a sprint. It needs feature level 12.
+	// Undraftable means that the task has done, or could do, what a stretch cannot keep: its code
+	// can wait or import namespaces, it has saved a checkpoint, or its namespace has sent messages
+	// to itself after its removal on the fast path. It needs feature level 12.
 	Undraftable bool
 }
 
@@ -769,8 +771,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &AdoptWork{}
 	case cmdStoreLoops:
 		return &StoreLoops{Loops: ReadStrings(r)}
-	case cmdAdvanceSprint:
-		return readAdvanceSprint(r)
+	case cmdAdvanceFastPath:
+		return readAdvanceFastPath(r)
 	case cmdChangeStep:
 		return &ChangeStep{ID: r.String(), Change: StepChange(r.Byte())}
 	case cmdCancel:

@@ -8,102 +8,106 @@ import (
 	"farm/scheduler/since"
 )
 
-// SprintPhase is a state in the list above.
-type SprintPhase uint64
+// FastPathPhase is a state in the list above.
+type FastPathPhase uint64
 
 const (
-	NoSprint SprintPhase = iota
-	OpeningSprint
-	Sprinting
-	ReportingSprint
+	NoFastPath FastPathPhase = iota
+	OpeningFastPath
+	OnFastPath
+	ReportingFastPath
 )
 
-// Sprint has the stored facts about the sprint of a loop. It is zero while there is none.
-type Sprint struct {
-	Phase  SprintPhase
-	Number uint64 // no other sprint of the farm has it
+// FastPath has the stored facts about the fast-path run of a loop. It is zero while there is none.
+type FastPath struct {
+	Phase  FastPathPhase
+	Number uint64 // no other fast-path run of the farm has it
 	First  uint64 // round
 	Told   uint64 // accepted commands of the leader
 
-	// These fields are as in SprintEnd.
+	// These fields are as in FastPathEnd.
 	Superstep uint64
 	Unheard   []string
 }
 
-func (p *Sprint) Append(b []byte) []byte {
+func (p *FastPath) Append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(p.Phase)), p.Number), p.First)
 	b = wire.AppendUint(wire.AppendUint(b, p.Told), p.Superstep)
 	return AppendStrings(b, p.Unheard)
 }
 
-// IsIn reports whether a stretch that goes on has a sprint in the given phase.
-func (h *Stretches) IsIn(phase SprintPhase) bool {
-	return h.Phase == Drafting && h.Sprint.Phase == phase
+// IsIn reports whether a stretch that goes on has a fast-path run in the given phase.
+func (h *Stretches) IsIn(phase FastPathPhase) bool {
+	return h.Phase == Drafting && h.FastPath.Phase == phase
 }
 
 const (
 	// LongCall is the duration from which a call makes the cost of its task negligible.
 	LongCall = Second
-	// paidRounds is the number of rounds from which a sprint has saved time.
+	// paidRounds is the number of rounds from which a fast-path run has saved time.
 	paidRounds = 3
-	// maxSprintSetbacks limits the doublings of the rounds between two short sprints.
-	maxSprintSetbacks = 8
+	// maxFastPathMisses limits the doublings of the rounds between two short fast-path runs.
+	maxFastPathMisses = 8
 )
 
-// SprintRest keeps the rounds of a loop in the log for a while.
-type SprintRest struct {
-	Until    uint64 // no round up to this one opens a sprint
-	Setbacks uint64 // successive sprints that have not paid
+// FastPathBackoff keeps the rounds of a loop in the log for a while.
+type FastPathBackoff struct {
+	Until    uint64 // no round up to this one opens a fast-path run
+	Setbacks uint64 // successive fast-path runs that have not paid
 }
 
-func (r *SprintRest) Append(b []byte) []byte {
+func (r *FastPathBackoff) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, r.Until), r.Setbacks)
 }
 
 // Skip keeps the rounds up to the given one in the log.
-func (r *SprintRest) Skip(round uint64) { r.Until = max(r.Until, round) }
+func (r *FastPathBackoff) Skip(round uint64) { r.Until = max(r.Until, round) }
 
-// FollowSprint records that a sprint has ended after the rounds from first to last. After a short
-// sprint, the loop runs some rounds as tasks. Each further short sprint doubles their number.
-func (r *SprintRest) FollowSprint(first, last uint64) {
+// FollowFastPath records that a fast-path run has ended after the rounds from first to last. After
+// a short fast-path run, the loop runs some rounds as tasks. Each further short fast-path run
+// doubles their number.
+func (r *FastPathBackoff) FollowFastPath(first, last uint64) {
 	if last-first+1 >= paidRounds {
 		r.Setbacks = 0
 		return
 	}
 	r.Skip(last + 1<<r.Setbacks)
-	r.Setbacks = min(r.Setbacks+1, maxSprintSetbacks)
+	r.Setbacks = min(r.Setbacks+1, maxFastPathMisses)
 }
 
-// KnowsSprints reports whether the release of a worker can take part in a sprint, if the farm's level can.
-func (w *Worker) KnowsSprints() bool {
-	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.SprintedRounds))
+// KnowsFastPaths reports whether the release of a worker can take part in a fast-path run, if the
+// farm's level can.
+func (w *Worker) KnowsFastPaths() bool {
+	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FastPathRounds))
 }
 
-// AdvanceSprint records the progress, the end or the loss of a sprint. It needs feature level 11.
-type AdvanceSprint struct {
-	Loop   string
-	Sprint uint64
-	// Serial counts the commands of the sprint from 1. So the leader can repeat a command whose fate it does not know.
+// AdvanceFastPath records the progress, the end or the loss of a fast-path run. It needs feature
+// level 11.
+type AdvanceFastPath struct {
+	Loop     string
+	FastPath uint64
+	// Serial counts the commands of the fast-path run from 1. So the leader can repeat a command
+	// whose fate it does not know.
 	Serial uint64
 
 	Round   uint64 // the newest that has begun
 	Letters uint64 // messages that were delivered since the last command
 	Slowest int64  // duration of the longest round that has ended since then
-	Notes   []SprintNote
+	Notes   []FastPathNote
 
-	End  *SprintEnd // nil unless Round is the last one of the sprint
-	Lost string     // the cause for which the stretch is lost, or empty
+	End  *FastPathEnd // nil unless Round is the last one of the fast-path run
+	Lost string       // the cause for which the stretch is lost, or empty
 }
 
-// SprintNote is the outcome of a member's calls in one superstep, as far as the journal keeps it.
-type SprintNote struct {
+// FastPathNote is the outcome of a member's calls in one superstep, as far as the journal keeps it.
+type FastPathNote struct {
 	Round, Position uint64
 	IsPart          bool
 	Outcome         []byte
 }
 
-// SprintEnd describes the last superstep of a sprint.
-type SprintEnd struct {
+// FastPathEnd describes the last superstep of a fast-path run.
+type FastPathEnd struct {
 	Superstep uint64   // 0 for the parts
 	Unheard   []string // workers whose notes of this superstep come with their reports, in Complete.Notes
 	Elapsed   int64    // since the beginning of the round
@@ -111,9 +115,9 @@ type SprintEnd struct {
 }
 
 // AppendTo implements Command.
-func (c *AdvanceSprint) AppendTo(b []byte) []byte {
-	b = wire.AppendString(append(b, cmdAdvanceSprint), c.Loop)
-	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.Sprint), c.Serial), c.Round)
+func (c *AdvanceFastPath) AppendTo(b []byte) []byte {
+	b = wire.AppendString(append(b, cmdAdvanceFastPath), c.Loop)
+	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.FastPath), c.Serial), c.Round)
 	b = wire.AppendString(wire.AppendInt(wire.AppendUint(b, c.Letters), c.Slowest), c.Lost)
 	b = wire.AppendUint(b, uint64(len(c.Notes)))
 	for _, n := range c.Notes {
@@ -128,13 +132,13 @@ func (c *AdvanceSprint) AppendTo(b []byte) []byte {
 	return b
 }
 
-func readAdvanceSprint(r *wire.Reader) *AdvanceSprint {
-	c := &AdvanceSprint{Loop: r.String(), Sprint: r.Uint(), Serial: r.Uint(), Round: r.Uint(), Letters: r.Uint(), Slowest: r.Int(), Lost: r.String()}
+func readAdvanceFastPath(r *wire.Reader) *AdvanceFastPath {
+	c := &AdvanceFastPath{Loop: r.String(), FastPath: r.Uint(), Serial: r.Uint(), Round: r.Uint(), Letters: r.Uint(), Slowest: r.Int(), Lost: r.String()}
 	for range r.Count() {
-		c.Notes = append(c.Notes, SprintNote{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
+		c.Notes = append(c.Notes, FastPathNote{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
 	}
 	if r.Bool() {
-		c.End = &SprintEnd{Superstep: r.Uint(), Unheard: ReadStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}
+		c.End = &FastPathEnd{Superstep: r.Uint(), Unheard: ReadStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}
 	}
 	return c
 }

@@ -74,8 +74,8 @@ type Stretches struct {
 
 	Shortage shortage
 
-	Sprint Sprint
-	Rest   SprintRest
+	FastPath FastPath
+	Rest     FastPathBackoff
 
 	Pace    LoopPace
 	Cadence Cadence
@@ -154,10 +154,11 @@ type Draft struct {
 	FallsBack bool    // the loop heeds Complete.Undraftable
 	IsDefault bool    // only with FallsBack: no command has set its interval
 
-	// A task that opens or reports a sprint runs no code. These fields have the number of the sprint.
-	OpensSprint, ReportsSprint uint64
-	LastSuperstep              uint64 // of the reported sprint
-	Unheard                    bool   // the task's worker is in SprintEnd.Unheard
+	// A task that opens or reports a fast-path run runs no code. These fields have the number of
+	// the fast-path run.
+	OpensFastPath, ReportsFastPath uint64
+	LastSuperstep                  uint64 // of the reported fast-path run
+	Unheard                        bool   // the task's worker is in FastPathEnd.Unheard
 
 	// If GuestSlots is not 0, a task outside a stretch starts only while fewer tasks outside loops run. It also
 	// leaves StretchSlots to stretches.

@@ -381,15 +381,15 @@ type StepDetails struct {
 // LoopCounts has the rounds and messages that loops have run, including those of lost stretches.
 type LoopCounts struct {
 	Rounds, Messages                 uint64 // as tasks
-	SprintedRounds, SprintedMessages uint64
+	FastPathRounds, FastPathMessages uint64
 }
 
 // CountRound follows the success of all tasks of a round.
 func (n *LoopCounts) CountRound(h *Stretches) {
 	switch {
-	case h.IsIn(OpeningSprint):
-	case h.IsIn(ReportingSprint):
-		n.SprintedRounds++
+	case h.IsIn(OpeningFastPath):
+	case h.IsIn(ReportingFastPath):
+		n.FastPathRounds++
 	default:
 		n.Rounds++
 	}
@@ -400,13 +400,13 @@ func (t *Token) Hides(task *Task) bool {
 	return t != nil && !t.Unrestricted() && t.CoversTask(task).Code != OK
 }
 
-// SprintInfo tells the leader how a sprint must go on.
-type SprintInfo struct {
+// FastPathInfo tells the leader how a fast-path run must go on.
+type FastPathInfo struct {
 	Loop   string
 	Number uint64
 	Group  []string // do not change it
 	Round  uint64   // as far as the log knows it
-	Told   uint64   // AdvanceSprint.Serial of the last accepted command
+	Told   uint64   // AdvanceFastPath.Serial of the last accepted command
 	Ended  bool     // its parts report; Last and the fields after it are then zero
 
 	Attached *Attachments // of its calls; can be nil

@@ -33,7 +33,7 @@ type Worker struct {
 
 	Averages []PoolAverage // sorted by pool
 
-	Sprinters []string // for each member that sprints here, the ID of its loop
+	FastPathMembers []string // for each member that uses the fast path here, the ID of its loop
 
 	Tasks []*Task          // assigned tasks in no particular order
 	Bytes int              // sum of their AttemptBytes
@@ -44,8 +44,8 @@ type Worker struct {
 }
 
 // Busy returns the number of attempts that the worker may be running in its ordinary slots. Each
-// member of a sprint counts as one.
-func (w *Worker) Busy() int { return min(w.Place.Load()+len(w.Sprinters), int(w.Slots)) }
+// member of a fast-path run counts as one.
+func (w *Worker) Busy() int { return min(w.Place.Load()+len(w.FastPathMembers), int(w.Slots)) }
 
 // Assigned returns the number of attempts that are assigned to the worker.
 func (w *Worker) Assigned() int { return len(w.Tasks) }

@@ -421,8 +421,9 @@ const (
 	AwaitedStretches = 11
 	// CommonTurns is the level from which loops and the tasks outside jobs take turns too. See scheduler/job_batch.go.
 	CommonTurns = 11
-	// SprintedRounds is the level from which the rounds of a stretch can run outside the log. See loops/fastpath.go.
-	SprintedRounds = 11
+	// FastPathRounds is the level from which the rounds of a stretch can run outside the log. See
+	// loops/fastpath.go.
+	FastPathRounds = 11
 	// NamedDiscards is the level from which a loop blames the full memory, and not a worker, if a discarded attempt
 	// costs its stretch. See awaitMemory.
 	NamedDiscards = 11

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// warmRounds spread the contexts over the workers before the measurement. They include a sprint.
+	// warmRounds spread the contexts over the workers before the measurement. They include a
+	// fast-path run.
 	warmRounds = 3
 	// maxDeviation allows for the rounding of floating-point numbers.
 	maxDeviation = 1e-9

@@ -53,14 +53,14 @@ type Attempt struct {
 	NeedsStores bool // its code can wait, import namespaces or save checkpoints that must last, see MustCheckCode
 	HoldsUnits  bool // it is a read that has booked a counted resource; the agent sets this
 
-	// InSprint means that the tracker has created the attempt for one superstep, and that the
+	// OnFastPath means that the tracker has created the attempt for one superstep, and that the
 	// leader does not know it. Nobody can watch its output. Its messages keep their arguments,
 	// however large, because most never enter a report.
-	InSprint bool
-	// Further has the letters that follow Work in a sprint. The executor may deliver some of them together
-	// with Work, in one exchange with its process. It takes them in order, and sets FurtherBegun to the
-	// number that it has begun. It stops at a failure, so only the last of these letters can have failed.
-	// Each letter gets the whole timeout, and its own limits.
+	OnFastPath bool
+	// Further has the letters that follow Work on the fast path. The executor may deliver some of
+	// them together with Work, in one exchange with its process. It takes them in order, and sets
+	// FurtherBegun to the number that it has begun. It stops at a failure, so only the last of
+	// these letters can have failed. Each letter gets the whole timeout, and its own limits.
 	Further      []superstep.Letter
 	FurtherBegun int
 	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
@@ -80,9 +80,9 @@ type Attempt struct {
 	uploadQueued bool       // the chunks are being uploaded, or wait for it
 	stopped      bool       // the leader has asked to stop it
 	saves        bool       // it has sent a checkpoint
-	standsIn     bool       // it waits, but counts as started because calls of its sprint run
+	standsIn     bool       // it waits, but counts as started because calls of its fast-path run execute
 
-	saved *api.CheckpointRequest // the last checkpoint of a call in a sprint
+	saved *api.CheckpointRequest // the last checkpoint of a call on the fast path
 
 	readOf *readCopy // nil unless it is a read
 	abandonment

@@ -24,7 +24,7 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *ap
 	case a.State != Running:
 		answer(attemptOver())
 		return c
-	case a.InSprint:
+	case a.OnFastPath:
 		answer(a.keepCheckpoint(input, data, files))
 		return c
 	case len(data) == 0 && !a.Assign.HasCheckpoint && !a.saves:
@@ -40,8 +40,8 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *ap
 	return c
 }
 
-// keepCheckpoint is AskCheckpoint for a call of a sprint. No later attempt continues a call, so its checkpoint
-// need not leave the worker.
+// keepCheckpoint is AskCheckpoint for a call of a fast-path run. No later attempt continues a call,
+// so its checkpoint need not leave the worker.
 func (a *Attempt) keepCheckpoint(input uint32, data []byte, files *api.Manifest) *api.CheckpointReply {
 	switch {
 	case len(data) > 0:

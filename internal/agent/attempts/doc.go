@@ -30,12 +30,12 @@
 // store. It leaves the memory as a whole, so no process can take the next copy for the one it knows.
 // Drafts never expire (draftidle.go), and have their own limits of memory (draftmemory.go).
 //
-// # Sprints
+// # Fast-path runs
 //
-// In a sprint, the rounds of a stretch run without tasks. The tracker creates an attempt for each
-// member and superstep, passes their messages on, and answers the leader once for each superstep
-// (sprint.go). An executor runs these attempts like any others in a stretch, see
-// [Attempt.InSprint].
+// On the fast path, the rounds of a stretch run without tasks. The tracker creates an attempt for
+// each member and superstep, passes their messages on, and answers the leader once for each
+// superstep (fastpath.go). An executor runs these attempts like any others in a stretch, see
+// [Attempt.OnFastPath].
 //
 // # Reads
 //

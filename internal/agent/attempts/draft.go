@@ -29,7 +29,7 @@ type draft struct {
 	tasks   uint64          // that have succeeded in it
 	changed map[string]bool // keys that it has put or deleted; true if the committed version has the key
 	keeper  Process         // has changes that the items lack; can be nil
-	hasRun  bool            // it has had another attempt than the one that opens a sprint
+	hasRun  bool            // it has had another attempt than the one that opens a fast-path run
 	encodes bool            // a keeper had to encode early, so no process keeps changes again
 	storing bool            // its keeper has encoded for the store, which is yet to be reported
 	stored  bool            // its changes are reported; only a later task shows that they are committed
@@ -52,7 +52,7 @@ type stretchPlace struct {
 	stretch, draft uint64
 	stores         bool
 	mayRemove      bool   // the draft goes on after a removal of its namespace
-	opens, reports uint64 // numbers of sprints
+	opens, reports uint64 // numbers of fast-path runs
 }
 
 func stretchPlaceOf(in *api.Assign) stretchPlace {
@@ -122,8 +122,11 @@ func (ns *CachedNamespace) hasOpenDraft() bool {
 	return d != nil && !d.stored && d.lost == ""
 }
 
-// hasUnreportedRounds is like hasOpenDraft, and includes a failure in a sprint that no task has reported yet.
-func (ns *CachedNamespace) hasUnreportedRounds() bool { return ns.hasOpenDraft() || ns.sprinter != nil }
+// hasUnreportedRounds is like hasOpenDraft, and includes a failure on the fast path that no task
+// has reported yet.
+func (ns *CachedNamespace) hasUnreportedRounds() bool {
+	return ns.hasOpenDraft() || ns.fastPathLeader != nil
+}
 
 // loseDraft records why the draft of a namespace cannot continue, if there is a draft.
 func (ns *CachedNamespace) loseDraft(cause string) {
@@ -172,14 +175,14 @@ func (t *Tracker) admit(a *Attempt) bool {
 	if a.reports != 0 {
 		return t.admitReport(a)
 	}
-	if ns.sprinter != nil && !a.InSprint {
-		t.meetSprint(ns.sprinter)
+	if ns.fastPathLeader != nil && !a.OnFastPath {
+		t.meetFastPath(ns.fastPathLeader)
 	}
 	switch cause := t.whyLost(a); {
 	case cause != "":
 		t.endUnrun(a, lostReport(cause))
 	case a.opens != 0 && a.Work != nil:
-		t.openSprint(a)
+		t.openFastPath(a)
 	case !a.stores:
 		return true
 	case a.Keeper() != nil:
@@ -237,7 +240,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	}
 	d := ns.draft
 	r.Stretch, r.Draft = d.stretch, d.tasks
-	if !a.InSprint {
+	if !a.OnFastPath {
 		d.tasks++
 	}
 	d.keeper, d.used = nil, t.now

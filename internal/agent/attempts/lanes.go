@@ -5,18 +5,19 @@ import (
 	"time"
 )
 
-// A worker gets more attempts than it has slots: short tasks in advance, all tasks of a stretch, and the
-// calls of sprints, which the leader does not even know. In one queue, the longest attempts would end up
-// in all slots. So the attempts for the ordinary slots wait in lanes, and the next slot goes to the lane
-// with the fewest running attempts, and among equals to the guests or to the earliest candidate:
+// A worker gets more attempts than it has slots: short tasks in advance, all tasks of a stretch,
+// and the calls of the fast path, which the leader does not even know. In one queue, the longest
+// attempts would end up in all slots. So the attempts for the ordinary slots wait in lanes, and the
+// next slot goes to the lane with the fewest running attempts, and among equals to the guests or to
+// the earliest candidate:
 //
 //	guests    tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
 //	stretch   one lane for the tasks and calls of each stretch
 //	ordinary  all other attempts
 //
-// A guest holds its slot against stretches until the leader has answered its report, because the next
-// guest arrives with that answer. Suppose that a sprint has calls of a second, and a map has inputs of 50
-// milliseconds. A call would otherwise take the slot after each input.
+// A guest holds its slot against stretches until the leader has answered its report, because the
+// next guest arrives with that answer. Suppose that a fast-path run has calls of a second, and a
+// map has inputs of 50 milliseconds. A call would otherwise take the slot after each input.
 
 // laneWait is the extra time for which an attempt waits for a slot that a stretch has borrowed. If the worker
 // returned the attempt, the stretch could take the slot again before the attempt is back.

@@ -32,14 +32,14 @@ type CachedNamespace struct {
 	// ReadsApart is set by the executor if the reads of a small object must not use the fields of its calls.
 	ReadsApart bool
 
-	missing      map[string]*chunk.Manifest // values in chunks that are still being fetched, or their beginnings; attempts wait for them
-	loads        map[string]variableLoad    // by the keys of large variables
-	fetching     bool
-	countedBytes int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
-	loadedBytes  int64 // likewise for Tracker.LoadedBytes
-	recent       *list.Element
-	draft        *draft  // nil unless a stretch has changed the namespace, see draft.go
-	sprinter     *member // nil unless the draft is in a sprint, see sprint.go
+	missing        map[string]*chunk.Manifest // values in chunks that are still being fetched, or their beginnings; attempts wait for them
+	loads          map[string]variableLoad    // by the keys of large variables
+	fetching       bool
+	countedBytes   int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
+	loadedBytes    int64 // likewise for Tracker.LoadedBytes
+	recent         *list.Element
+	draft          *draft  // nil unless a stretch has changed the namespace, see draft.go
+	fastPathLeader *member // nil unless the draft is on the fast path, see fastpath.go
 
 	// See draftmemory.go.
 	member       *list.Element // in draftMemory.members, or nil
@@ -308,8 +308,8 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
-	if ns.sprinter != nil {
-		t.loseMember(ns.sprinter, "namespace "+ns.Name+" has left the worker")
+	if ns.fastPathLeader != nil {
+		t.loseMember(ns.fastPathLeader, "namespace "+ns.Name+" has left the worker")
 	}
 	delete(t.namespaces, ns.Name)
 	t.recent.Remove(ns.recent)

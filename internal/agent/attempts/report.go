@@ -22,7 +22,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	if a.InStretch() {
 		t.finishInDraft(a, &r)
 	}
-	if a.InSprint && a.State == Running {
+	if a.OnFastPath && a.State == Running {
 		t.finishCall(a, r)
 		return
 	}

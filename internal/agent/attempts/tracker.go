@@ -60,7 +60,7 @@ type Tracker struct {
 	calls       []*CheckpointCall // in the order of their numbers
 	lastCall    uint64            // number of the newest one
 	reads       reads
-	sprints     sprints
+	fastPaths   fastPaths
 
 	drafts  draftMemory
 	rounds  map[string]*roundSize // of loops with stretches, by their first namespaces
@@ -71,7 +71,7 @@ type Tracker struct {
 // New returns a tracker for a worker with the given number of slots.
 func New(out Outbox, slots int) *Tracker {
 	t := &Tracker{out: out, slots: slots, attempts: map[Key]*Attempt{}, namespaces: map[string]*CachedNamespace{}}
-	t.sprints.byNumber = map[uint64]*sprint{}
+	t.fastPaths.byNumber = map[uint64]*fastPath{}
 	return t
 }
 
@@ -79,8 +79,8 @@ func New(out Outbox, slots int) *Tracker {
 
 // FillHello adds the attempts to the first message of a stream.
 func (t *Tracker) FillHello(h *api.Hello) {
-	t.sprints.stream++
-	t.sprints.pieces = superstep.Joiner{}
+	t.fastPaths.stream++
+	t.fastPaths.pieces = superstep.Joiner{}
 	for _, a := range t.Attempts() {
 		h.Holds = append(h.Holds, a.Ref())
 		if a.State != Waiting || a.standsIn {
@@ -113,23 +113,23 @@ func (t *Tracker) Attempts() []*Attempt {
 	return slices.SortedFunc(maps.Values(t.attempts), comparePositions)
 }
 
-// attemptsAndCalls is like Attempts, and includes the calls of sprints.
+// attemptsAndCalls is like Attempts, and includes the calls of the fast path.
 func (t *Tracker) attemptsAndCalls() []*Attempt {
-	list := slices.AppendSeq(slices.Collect(maps.Values(t.attempts)), t.sprints.all())
+	list := slices.AppendSeq(slices.Collect(maps.Values(t.attempts)), t.fastPaths.all())
 	slices.SortFunc(list, comparePositions)
 	return list
 }
 
 func comparePositions(a, b *Attempt) int { return cmp.Compare(a.position, b.position) }
 
-// Count returns the number of attempts in a state, including the calls of sprints.
+// Count returns the number of attempts in a state, including the calls of the fast path.
 func (t *Tracker) Count(s Phase) (n int) {
 	for _, a := range t.attempts {
 		if a.State == s {
 			n++
 		}
 	}
-	for a := range t.sprints.all() {
+	for a := range t.fastPaths.all() {
 		if a.State == s {
 			n++
 		}
@@ -137,8 +137,8 @@ func (t *Tracker) Count(s Phase) (n int) {
 	return n
 }
 
-// Len returns the number of attempts in all phases, including the calls of sprints.
-func (t *Tracker) Len() int { return len(t.attempts) + t.sprints.calls }
+// Len returns the number of attempts in all phases, including the calls of the fast path.
+func (t *Tracker) Len() int { return len(t.attempts) + t.fastPaths.calls }
 
 // ---- instructions of the leader ----
 
@@ -325,10 +325,10 @@ func (t *Tracker) stop(a *Attempt) {
 	}
 }
 
-// Return gives an attempt back to the leader. The return of a call loses its sprint.
+// Return gives an attempt back to the leader. The return of a call loses its fast-path run.
 func (t *Tracker) Return(a *Attempt) {
 	t.remove(a)
-	if a.InSprint {
+	if a.OnFastPath {
 		return
 	}
 	t.Returned++

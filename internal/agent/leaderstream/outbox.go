@@ -44,7 +44,7 @@ type Outbox struct {
 	delays       int // times that sendDelay has passed for the next message
 
 	checkpoints []*api.CheckpointRequest // requests for the next messages
-	pieces      []*api.WavePiece         // of answers in sprints, for the next messages
+	pieces      []*api.WavePiece         // of answers on the fast path, for the next messages
 }
 
 // NewOutbox returns a closed outbox. It drops all messages until Open.

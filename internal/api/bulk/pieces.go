@@ -9,9 +9,9 @@ import (
 	"farm/internal/api"
 )
 
-// In a sprint with large letters, most messages of a worker's stream are one api.WavePiece and nothing
-// else. Such a message is encoded as a short head and the data of the piece, so neither side needs a
-// buffer of its own for the data. The encoding is valid for package proto too.
+// On the fast path with large letters, most messages of a worker's stream are one api.WavePiece and
+// nothing else. Such a message is encoded as a short head and the data of the piece, so neither
+// side needs a buffer of its own for the data. The encoding is valid for package proto too.
 
 // minPieceBytes is the size from which a copy of the data costs more than a second buffer.
 const minPieceBytes = 16 << 10

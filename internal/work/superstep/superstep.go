@@ -1,5 +1,5 @@
-// Package superstep has the messages of a sprint, in which the rounds of a stretch run outside the
-// log.
+// Package superstep has the messages of a fast-path run, in which the rounds of a stretch run
+// outside the log.
 //
 // For each superstep, the leader sends a [Batch] to each worker that has calls in it, and awaits
 // one [Answer] from each. Superstep 0 of a round runs the parts. Each further superstep delivers
@@ -7,8 +7,8 @@
 // positions, and then in the order of sending.
 //
 // A worker keeps all that its members have sent in a superstep until it gets a later superstep. So
-// the leader can end the sprint with any superstep, and forget the letters that it has: the tasks
-// that report the sprint submit them to the log.
+// the leader can end the fast-path run with any superstep, and forget the letters that it has: the
+// tasks that report the fast-path run submit them to the log.
 package superstep
 
 import (
@@ -18,9 +18,9 @@ import (
 
 // Limits that the leader and the workers share.
 const (
-	// MaxUndelivered is the greatest number of subtasks in the report of a sprint. They come from
-	// all calls of one member in the last superstep, so the limit of a single task would be too
-	// low.
+	// MaxUndelivered is the greatest number of subtasks in the report of a fast-path run. They come
+	// from all calls of one member in the last superstep, so the limit of a single task would be
+	// too low.
 	MaxUndelivered = 20_000
 	// MaxUndeliveredBytes is their greatest size together, without attached arguments.
 	MaxUndeliveredBytes = 4 << 20
@@ -34,22 +34,22 @@ const (
 	MaxLetters = 1 << 20
 )
 
-// Place names one superstep of a sprint.
+// Place names one superstep of a fast-path run.
 type Place struct {
-	Sprint    uint64 // as in api.StepPlace
+	FastPath  uint64 // as in api.StepPlace
 	Round     uint64
 	Superstep uint64 // 0 for the parts
 }
 
 func (p Place) append(b []byte) []byte {
-	b = wire.AppendUint(b, p.Sprint)
+	b = wire.AppendUint(b, p.FastPath)
 	b = wire.AppendUint(b, p.Round)
 	return wire.AppendUint(b, p.Superstep)
 }
 
 // ReadPlace reads the place with which each batch and answer begins.
 func ReadPlace(r *wire.Reader) Place {
-	return Place{Sprint: r.Uint(), Round: r.Uint(), Superstep: r.Uint()}
+	return Place{FastPath: r.Uint(), Round: r.Uint(), Superstep: r.Uint()}
 }
 
 // Order is what a batch tells a worker to do.
@@ -59,9 +59,9 @@ type Order byte
 const (
 	// Run starts the superstep. The worker answers when its members have made all their calls.
 	Run Order = iota
-	// End means that this superstep is the last one. All workers of the sprint get it, also those
-	// without calls in the superstep. A worker that still has calls in it makes them all, and the
-	// reporting tasks wait for them. End has no answer. It precedes the first reporting task on
+	// End means that this superstep is the last one. All workers of the fast-path run get it, also
+	// those without calls in the superstep. A worker that still has calls in it makes them all, and
+	// the reporting tasks wait for them. End has no answer. It precedes the first reporting task on
 	// each stream, so it can come twice.
 	End
 	// Abandon means that the stretch is lost. The worker stops its calls, and does not answer.
@@ -106,18 +106,18 @@ func DecodeBatch(p []byte) (*Batch, error) {
 	return b, r.Done()
 }
 
-// Exit is a reason why a worker ends a sprint. The reasons are ordered: each has all effects of the
-// reasons before it.
+// Exit is a reason why a worker ends a fast-path run. The reasons are ordered: each has all effects
+// of the reasons before it.
 type Exit byte
 
-// Reasons to end a sprint.
+// Reasons to end a fast-path run.
 const (
 	NoExit Exit = iota
 	// AfterRound asks for a store: a call has created files, or the drafts have no room to grow, or the worker will stop.
 	AfterRound
 	// FullSuperstep means that the answer would exceed Batch.Room, or that the letters which stay
-	// on the worker are too large. With this reason and all later ones, the sprint ends after the
-	// present superstep, and the answer has neither letters nor notes.
+	// on the worker are too large. With this reason and all later ones, the fast-path run ends
+	// after the present superstep, and the answer has neither letters nor notes.
 	FullSuperstep
 	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
 	OtherSubtask
@@ -125,7 +125,7 @@ const (
 	Failure
 )
 
-// EndsSuperstep reports whether no further superstep can run in the sprint.
+// EndsSuperstep reports whether no further superstep can run in the fast-path run.
 func (e Exit) EndsSuperstep() bool { return e >= FullSuperstep }
 
 // Note is the outcome of a member's calls in one superstep, as far as the journal of the loop keeps
@@ -144,8 +144,8 @@ func (n Note) Size() int { return noteBytes + len(n.Outcome) }
 // Answer is the message of a worker to the leader after a superstep.
 type Answer struct {
 	Place
-	// Lost is the reason why the worker cannot continue the stretch, or empty. Such an answer can come at any time,
-	// and only its Sprint counts.
+	// Lost is the reason why the worker cannot continue the stretch, or empty. Such an answer can
+	// come at any time, and only its FastPath counts.
 	Lost string
 	Exit Exit
 

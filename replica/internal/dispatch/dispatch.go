@@ -66,7 +66,7 @@ type Dispatcher struct {
 	pace         checkpointPace
 	leadingSince time.Time      // start of this leadership
 	arriving     map[string]int // number of Hellos of each worker, see arrive
-	handOvers    int            // running calls of WithoutSprints
+	handOvers    int            // running calls of WithoutFastPaths
 
 	senders map[string]*store.Sender // of the newest stream of each worker; mu guards it
 }

@@ -5,8 +5,8 @@
 // Which workers are connected, and which instructions they have received, is not in the log. A new
 // leader rebuilds that from the state and from the messages of the workers that connect to it.
 //
-// The package never decides which worker gets a task, because the scheduler does. Package leases has
-// the rules for sessions, leases and sprints.
+// The package never decides which worker gets a task, because the scheduler does. Package leases
+// has the rules for sessions, leases and fast-path runs.
 //
 // A worker machine gets the capability level:N for each feature level that it supports (machine.go).
 // Stored work has such needs, and work that a machine of the last release would misread must have one.

@@ -9,9 +9,9 @@ import (
 	"farm/replica/internal/background"
 )
 
-// outbox is the queue of a worker's stream. The batch of a sprint can have many megabytes, so it travels in pieces, and
-// the instructions for other work pass it. But nothing passes the end of a sprint, because the tasks behind
-// that end depend on it.
+// outbox is the queue of a worker's stream. The batch of a fast-path run can have many megabytes,
+// so it travels in pieces, and the instructions for other work pass it. But nothing passes the end
+// of a fast-path run, because the tasks behind that end depend on it.
 type outbox struct {
 	isFilled chan struct{} // holds a token while take has instructions
 
@@ -48,8 +48,8 @@ func (o *outbox) Push(i *api.Instruction) {
 // PushBatch lets the goroutine of the stream encode a batch, outside all locks.
 func (o *outbox) PushBatch(b *superstep.Batch) {
 	o.mu.Lock()
-	if b.Order == superstep.Abandon { // the leader no longer counts the memory of that sprint
-		o.slow = slices.DeleteFunc(o.slow, func(i slowItem) bool { return !i.isFence() && i.batch.Sprint == b.Sprint })
+	if b.Order == superstep.Abandon { // the leader no longer counts the memory of that fast-path run
+		o.slow = slices.DeleteFunc(o.slow, func(i slowItem) bool { return !i.isFence() && i.batch.FastPath == b.FastPath })
 	}
 	o.addSlow(slowItem{batch: b})
 	o.mu.Unlock()

@@ -15,9 +15,9 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 	push := func(task string) {
 		o.Push(&api.Instruction{Do: &api.Instruction_Assign{Assign: &api.Assign{Task: task}}})
 	}
-	pushBatch := func(sprint uint64, order superstep.Order, pieces int) {
+	pushBatch := func(fastPath uint64, order superstep.Order, pieces int) {
 		body := slices.Repeat([][]byte{make([]byte, superstep.PieceBytes/8)}, 8*(pieces-1))
-		o.PushBatch(&superstep.Batch{Place: superstep.Place{Sprint: sprint}, Order: order, Letters: []superstep.Letter{{Inputs: body}}})
+		o.PushBatch(&superstep.Batch{Place: superstep.Place{FastPath: fastPath}, Order: order, Letters: []superstep.Letter{{Inputs: body}}})
 	}
 	var joiner superstep.Joiner
 	var sent []string
@@ -29,7 +29,7 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 				text = "."
 				if whole, _ := joiner.Add(p.Data, p.Rest, superstep.MaxBytes); whole != nil {
 					b, _ := superstep.DecodeBatch(whole)
-					text = fmt.Sprint([...]string{"run", "end", "abandon"}[b.Order], b.Sprint)
+					text = fmt.Sprint([...]string{"run", "end", "abandon"}[b.Order], b.FastPath)
 				}
 			}
 			sent = append(sent, text)

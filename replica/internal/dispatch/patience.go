@@ -17,8 +17,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// reviewWorkers proposes that workers are silent, lost or back, and the progress of sprints. If a proposal
-// fails, the next call repeats it.
+// reviewWorkers proposes that workers are silent, lost or back, and the progress of the fast path.
+// If a proposal fails, the next call repeats it.
 func (d *Dispatcher) reviewWorkers(c *leaseClock) {
 	commands := d.checkLeases(c)
 	for _, command := range commands {

@@ -264,13 +264,13 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 
 // oversizedReport returns the failure that replaces a report that does not fit into the log.
 //
-// The report of a sprint has the messages of many calls, each of which may have kept its limits. So the
-// task does not fail, and the loop only loses its stretch. Complete.Oversized makes the loop repeat
-// these rounds as tasks, without a sprint.
+// The report of a fast-path run has the messages of many calls, each of which may have kept its
+// limits. So the task does not fail, and the loop only loses its stretch. Complete.Oversized makes
+// the loop repeat these rounds as tasks, without the fast path.
 func (d *Dispatcher) oversizedReport(c *record.Complete) *record.Complete {
 	status := record.Permanent
 	d.store.FSM.View(func(s *scheduler.State) {
-		if s.IsLive(c.Task) && s.DraftOf(s.Task(c.Task)).ReportsSprint != 0 {
+		if s.IsLive(c.Task) && s.DraftOf(s.Task(c.Task)).ReportsFastPath != 0 {
 			status = record.DraftLost
 		}
 	})

@@ -2,7 +2,7 @@
 // attempts each one has begun, which version of each namespace it has, and when it last sent a
 // message. With these facts it decides which instructions to send, when a worker is lost, which
 // attempts may be the cause of that, and for which ones the farm still waits. It also runs the
-// supersteps of sprints (sprint.go). It is not meant for users.
+// supersteps of the fast path (fastpath.go). It is not meant for users.
 //
 // The package is a step machine like the scheduler. It receives the time, the state, effects
 // and messages, and returns instructions and commands. It starts no goroutine, reads no clock
@@ -77,7 +77,7 @@ type Roster struct {
 	patience    patience
 	pace        farmPace
 	speculation speculation
-	sprints     *sprintTable
+	fastPaths   *fastPathTable
 
 	times        Times
 	leading      bool
@@ -89,7 +89,7 @@ type Roster struct {
 // New returns the Roster of a node that does not lead yet.
 func New(t Times) *Roster {
 	sessions := map[string]*Session{}
-	r := &Roster{times: t, sessions: sessions, sprints: newSprintTable(sessions, time.Time{})}
+	r := &Roster{times: t, sessions: sessions, fastPaths: newFastPathTable(sessions, time.Time{})}
 	r.DefaultSpace.Store(record.MaxDefaultFileBytes) // until the disks are known
 	return r
 }
@@ -122,21 +122,21 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 	}
 	r.leading, r.leadingSince, r.sessions = leads, now, map[string]*Session{}
 	r.patience, r.pace, r.speculation = patience{}, farmPace{}, speculation{}
-	clear(r.sprints.byNumber) // the ended sessions can still bring answers
-	r.sprints = newSprintTable(r.sessions, now)
+	clear(r.fastPaths.byNumber) // the ended sessions can still bring answers
+	r.fastPaths = newFastPathTable(r.sessions, now)
 }
 
 // SendEffects sends workers the instructions that follow from the effects of a log entry.
 func (r *Roster) SendEffects(s *scheduler.State, effects []record.Effect) {
-	hasNewSprint := false
+	hasNewFastPath := false
 	for i := range effects {
 		e := &effects[i]
-		if e.Kind == record.SprintDropped {
-			r.sprints.drop(e.Version)
+		if e.Kind == record.FastPathDropped {
+			r.fastPaths.drop(e.Version)
 			continue
 		}
-		if e.Kind == record.SprintBegan {
-			hasNewSprint = true
+		if e.Kind == record.FastPathBegan {
+			hasNewFastPath = true
 			continue
 		}
 		if e.Kind == record.JobEnded { // a later job can have the same ID and another program
@@ -178,8 +178,8 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []record.Effect) {
 			delete(r.sessions, e.Worker)
 		}
 	}
-	if hasNewSprint {
-		r.sprints.follow(s)
+	if hasNewFastPath {
+		r.fastPaths.follow(s)
 	}
 }
 
@@ -271,7 +271,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	}
 	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{},
-		formerCopies: map[string]time.Time{}, sprints: r.sprints, defaultSpace: &r.DefaultSpace}
+		formerCopies: map[string]time.Time{}, fastPaths: r.fastPaths, defaultSpace: &r.DefaultSpace}
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
@@ -336,8 +336,8 @@ type Session struct {
 
 	defaultSpace *atomic.Uint64 // Roster.DefaultSpace
 
-	sprints  *sprintTable // shared with the Roster
-	arriving arrivingAnswer
+	fastPaths *fastPathTable // shared with the Roster
+	arriving  arrivingAnswer
 
 	formerCopies map[string]time.Time // when other workers got the large namespaces among versions
 
@@ -353,7 +353,7 @@ func (x *Session) HasHandlers() bool { return x.hasHandlers }
 // StreamBroke records that the stream has ended. The worker can connect again within Times.Grace.
 func (x *Session) StreamBroke(now time.Time) {
 	x.brokenSince = now
-	x.sprints.release(&x.arriving.reserved)
+	x.fastPaths.release(&x.arriving.reserved)
 }
 
 // maxIsolation limits the worker's description of how it confines its child processes, in
@@ -578,8 +578,8 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 	if round, position, group := s.RoundOf(t); round > 0 {
 		a.Step = x.stepPlace(round, position, group)
 		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.Stretch, d.Count, d.Stores
-		a.Step.OpensSprint, a.Step.ReportsSprint = d.OpensSprint, d.ReportsSprint
-		if d.ReportsSprint != 0 {
+		a.Step.OpensSprint, a.Step.ReportsSprint = d.OpensFastPath, d.ReportsFastPath
+		if d.ReportsFastPath != 0 {
 			x.tellEnd(d, round)
 		}
 		a.Step.MayRepeat, a.Step.FallsBack, a.Step.HasDefaultInterval = d.Cell != nil, d.FallsBack, d.IsDefault

@@ -107,7 +107,7 @@ func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []reco
 	}
 	v.recordTime()
 	v.speculate()
-	v.out = append(v.out, r.sprints.review(s, now, logTime)...)
+	v.out = append(v.out, r.fastPaths.review(s, now, logTime)...)
 	maps.DeleteFunc(r.patience.workers, func(id incarnation, c *contact) bool {
 		w := s.Worker(id.worker)
 		needed := w != nil && w.Incarnation == id.number && (w.Silent() || r.sessionOf(w) == nil)
@@ -132,8 +132,8 @@ func (r *Roster) Reviewed(command record.Command, err error) {
 		if x := r.sessions[c.Worker]; x != nil && x.reportedLost {
 			r.HandleOutcome(&c.WorkerLost, err)
 		}
-	case *record.AdvanceSprint:
-		r.sprints.commandReviewed(c, err)
+	case *record.AdvanceFastPath:
+		r.fastPaths.commandReviewed(c, err)
 	case *record.WorkerOffers:
 		r.offerReviewed(c)
 	case *record.WorkerHeard:

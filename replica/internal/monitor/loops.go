@@ -9,8 +9,8 @@ import (
 // loopCounters counts the work of loops. Most rounds of a loop with --store-every have no tasks, so the
 // counters of tasks miss them.
 type loopCounters struct {
-	rounds, sprintedRounds     prometheus.Counter
-	messages, sprintedMessages prometheus.Counter
+	rounds, fastPathRounds     prometheus.Counter
+	messages, fastPathMessages prometheus.Counter
 }
 
 func newLoopCounters(r *prometheus.Registry) *loopCounters {
@@ -20,8 +20,8 @@ func newLoopCounters(r *prometheus.Registry) *loopCounters {
 		return v.WithLabelValues("log"), v.WithLabelValues("memory")
 	}
 	c := &loopCounters{}
-	c.rounds, c.sprintedRounds = pair("farm_loop_rounds_total", "Rounds that loops have run, as tasks in the log or in the memory of the leader.")
-	c.messages, c.sprintedMessages = pair("farm_loop_messages_total", "Messages that loops have delivered, as tasks in the log or in the memory of the leader.")
+	c.rounds, c.fastPathRounds = pair("farm_loop_rounds_total", "Rounds that loops have run, as tasks in the log or in the memory of the leader.")
+	c.messages, c.fastPathMessages = pair("farm_loop_messages_total", "Messages that loops have delivered, as tasks in the log or in the memory of the leader.")
 	return c
 }
 
@@ -30,7 +30,7 @@ func (c *loopCounters) count(n record.LoopCounts) {
 		return
 	}
 	c.rounds.Add(float64(n.Rounds))
-	c.sprintedRounds.Add(float64(n.SprintedRounds))
+	c.fastPathRounds.Add(float64(n.FastPathRounds))
 	c.messages.Add(float64(n.Messages))
-	c.sprintedMessages.Add(float64(n.SprintedMessages))
+	c.fastPathMessages.Add(float64(n.FastPathMessages))
 }

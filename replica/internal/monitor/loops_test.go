@@ -48,8 +48,8 @@ func TestRoundsAndMessagesOfLoopsAreCountedOnBothWays(t *testing.T) {
 	}
 	succeed("a") // round 1
 	succeed()    // its message
-	succeed()    // the task that opens the sprint
-	o.apply(0, &record.AdvanceSprint{Loop: "heat", Sprint: o.state.Sprints(0)[0].Number, Serial: 1, Round: 9, Letters: 20, End: &record.SprintEnd{}})
+	succeed()    // the task that opens the fast-path run
+	o.apply(0, &record.AdvanceFastPath{Loop: "heat", FastPath: o.state.FastPaths(0)[0].Number, Serial: 1, Round: 9, Letters: 20, End: &record.FastPathEnd{}})
 	succeed()
 	o.expect(`loop_rounds_total{via="log"} 1`, `loop_rounds_total{via="memory"} 8`,
 		`loop_messages_total{via="log"} 1`, `loop_messages_total{via="memory"} 20`)

@@ -68,7 +68,7 @@ func (n *Guard) busyWorker(token string, named []string) (name string, err error
 	return name, err
 }
 
-// hasWork reports whether a worker has a task, a read, or a member of a sprint.
+// hasWork reports whether a worker has a task, a read, or a member of a fast-path run.
 func (n *Guard) hasWork(s *scheduler.State, w *record.Worker) bool {
 	if w.Assigned() > 0 {
 		return true

@@ -774,7 +774,7 @@ func (c *checker) checkBusySlots() {
 	}
 	for _, w := range c.state.Workers() {
 		c.checkSuspects(w.ID)
-		units := c.sprintersOn(w)
+		units := c.fastPathMembersOn(w)
 		if l := loads[w.ID]; l != nil {
 			units += l.units
 		}

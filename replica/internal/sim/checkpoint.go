@@ -27,7 +27,7 @@ func (k *worker) Checkpoint(q *api.CheckpointRequest) {
 
 // useCheckpoints lets an attempt that has just started use checkpoints. The task ID decides whether it does.
 func (k *worker) useCheckpoints(x *execution) {
-	if hashOf("checkpoint "+x.Task)%3 > 0 || x.InSprint {
+	if hashOf("checkpoint "+x.Task)%3 > 0 || x.OnFastPath {
 		return
 	}
 	// A round with a checkpoint is followed by an ordinary one, so only few of that loop's calls save one.

@@ -96,7 +96,7 @@ func (w *world) inject(e *Event) {
 		w.callFarm("stop "+e.Who, func() record.Command { return &record.OrderWorker{Worker: e.Who, Order: record.OrderStop} })
 	case doDepose:
 		if n := w.leader; n != nil && w.plan.hasOnlyPlannedEnds() {
-			w.withoutSprints(n, w.now+handOverTime, func() { w.deposeNow(n) })
+			w.withoutFastPaths(n, w.now+handOverTime, func() { w.deposeNow(n) })
 		} else if n != nil {
 			w.deposeNow(n)
 		}

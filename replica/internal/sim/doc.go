@@ -120,7 +120,7 @@
 //	unbroken  each namespace runs the tasks of a loop in the order of a run without faults
 //	stretch   a loop that stores only now and then commits only states that an unbroken loop could have, with the
 //	          same total of random transfers; no other task runs in a member between two stores; a planned
-//	          end costs no stretch. Two thirds of these loops sprint, and faults follow their batches
+//	          end costs no stretch. Two thirds of these loops use the fast path, and faults follow their batches
 //	finished  without a crash, no worker begins a round again that all members have finished, whichever planned
 //	          end meets whichever superstep; an urgent task waits only for the present round and a store
 //	effect    a timer, a request, or a task with a chosen ID or a unique key happens exactly once if its call

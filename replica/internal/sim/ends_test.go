@@ -87,8 +87,8 @@ var plannedEnds = []struct {
 		300ms leave who=w2 for=12s when=$`},
 }
 
-// The moments of the ends. A sprint ends in round 6 with undelivered messages, and the next one
-// opens on its drafts. Round 9 stores between two supersteps.
+// The moments of the ends. A fast-path run ends in round 6 with undelivered messages, and the next
+// one opens on its drafts. Round 9 stores between two supersteps.
 var (
 	earlyMoments = []string{"opening@2", "sprinted-part@2", "drafted-part@2"}
 	lateMoments  = []string{"report@6", "opening@7", "sprinted-part@8", "sprinted-message@8", "sprinted-answer@8",

@@ -9,7 +9,7 @@ func (s *EventCounts) RarestOfPipelines() int {
 
 // RarestOfSteps returns the lowest count among the events that only steps have.
 func (s *EventCounts) RarestOfSteps() int {
-	return min(s.rounds, s.repaired, s.restored, s.stores, s.dropped, s.tight, s.sprints, s.unheard, s.broken, s.effects, s.voidEffects)
+	return min(s.rounds, s.repaired, s.restored, s.stores, s.dropped, s.tight, s.fastPaths, s.unheard, s.broken, s.effects, s.voidEffects)
 }
 
 // RarestOfMemory returns the lowest count among the events of full farms.

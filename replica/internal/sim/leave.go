@@ -136,7 +136,7 @@ func (w *world) shutDown(back time.Duration) {
 	}
 	n := w.leader
 	w.faultsEnd = max(w.faultsEnd, w.now+storePatience)
-	n.afterStores(nil, w.now+storePatience, func() { w.withoutSprints(n, w.now+handOverTime, stop) })
+	n.afterStores(nil, w.now+storePatience, func() { w.withoutFastPaths(n, w.now+handOverTime, stop) })
 }
 
 // isInPlannedEnd reports whether the end of all faults would cut a planned end short.

@@ -12,8 +12,8 @@ import (
 
 // A superstep lasts a few milliseconds, so events at random times rarely meet a particular one. An
 // event can therefore wait for a moment of the loop in stretches.go. For example, this worker gets
-// SIGTERM one second after any worker has begun a message of round 8, or of a later round, in a
-// sprint:
+// SIGTERM one second after any worker has begun a message of round 8, or of a later round, on the
+// fast path:
 //
 //	1s leave who=w1 when=sprinted-message@8
 
@@ -25,8 +25,8 @@ const (
 )
 
 // superstepNames has the moments at which a worker begins a call. Such a name fits each kind of
-// round. With the prefix "sprinted-" it fits only a sprint, and with "drafted-" only a task in a
-// stretch.
+// round. With the prefix "sprinted-" it fits only a fast-path run, and with "drafted-" only a task
+// in a stretch.
 var superstepNames = map[string]string{opTurn: "part", opPay: "message", opGreet: "message", opThank: "answer"}
 
 // followAssignment reaches the moment of a task that runs no code.
@@ -45,7 +45,7 @@ func (w *world) followAssignment(place *api.StepPlace) {
 func (w *world) followCall(a *attempts.Attempt, op string) {
 	name, round := superstepNames[op], a.Place().Round
 	w.reach(name, round)
-	if a.InSprint {
+	if a.OnFastPath {
 		w.reach("sprinted-"+name, round)
 	} else if a.InStretch() {
 		w.reach("drafted-"+name, round)

@@ -523,8 +523,8 @@ func (n *node) proposeReviewed(command record.Command) {
 	}
 	n.propose(command, func(_ record.Result, err error) {
 		n.roster.Reviewed(command, err)
-		if _, isOfSprint := command.(*record.AdvanceSprint); isOfSprint && err == nil {
-			for _, next := range n.roster.SprintCommands() {
+		if _, isOfFastPath := command.(*record.AdvanceFastPath); isOfFastPath && err == nil {
+			for _, next := range n.roster.FastPathCommands() {
 				n.proposeReviewed(next)
 			}
 		}

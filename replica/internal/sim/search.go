@@ -95,7 +95,7 @@ func (f *Found) Report(out io.Writer) {
 	if s.rounds > 0 {
 		fmt.Fprintf(out, "%d rounds, %d tasks resumed with their step, %d namespaces restored by an undo\n", s.rounds, s.repaired, s.restored)
 		fmt.Fprintf(out, "%d stretches stored, %d lost, %d stores for lack of memory\n", s.stores, s.dropped, s.tight)
-		fmt.Fprintf(out, "%d sprints ended, %d of them without all answers, %d faults between their batches\n", s.sprints, s.unheard, s.broken)
+		fmt.Fprintf(out, "%d sprints ended, %d of them without all answers, %d faults between their batches\n", s.fastPaths, s.unheard, s.broken)
 		fmt.Fprintf(out, "%d timers, requests and other effects of stored rounds, %d of dropped rounds\n", s.effects, s.voidEffects)
 	}
 	if s.stages > 0 {

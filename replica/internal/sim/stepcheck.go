@@ -83,8 +83,8 @@ func (c *checker) followStepCommand(cmd record.Command, r record.Result) {
 		if step := c.steps[x.ID]; step != nil {
 			c.followStepChange(step, x.Change, r)
 		}
-	case *record.AdvanceSprint:
-		c.followSprint(x, r)
+	case *record.AdvanceFastPath:
+		c.followFastPath(x, r)
 	case *record.Submit:
 		if x.Step != "" {
 			c.followPart(c.steps[x.Step], c.tasks[x.ID], r.Code)

@@ -68,7 +68,7 @@ func drawSteps(seed uint64) *Plan {
 		d.plan.unflagged, d.plan.effects = d.below(2) == 0, d.below(2) == 0
 		d.addStretchedLoop()
 		d.addCrashesAroundEffects()
-		d.preventSprints()
+		d.preventFastPaths()
 		d.addPlannedEnds()
 	}
 	if seed%4 == 2 {

@@ -55,7 +55,7 @@ func (n *node) storesBefore(cmd record.Command) (need record.NeededStores) {
 // runsNoCode reports whether a task only reports what a member of a loop has done. Such a task passes its queue.
 func (c *checker) runsNoCode(id string) bool {
 	d := c.draftOf(id)
-	return c.state.Level >= since.RequestedStores && (d.Stores || d.ReportsSprint != 0)
+	return c.state.Level >= since.RequestedStores && (d.Stores || d.ReportsFastPath != 0)
 }
 
 // draftOf returns the draft of a task. It is zero if the command that has assigned the task has also removed it.

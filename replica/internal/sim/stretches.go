@@ -25,7 +25,7 @@ const (
 	newsReceiver   = "z" // gets a message from the first member in each round that newsEvery divides
 	newsEvery      = 9
 	thankEvery     = 2
-	detourEvery    = 6 // in these rounds a message has an option, so a sprint ends and the next one opens on its drafts
+	detourEvery    = 6 // in these rounds a message has an option, so a fast-path run ends and the next one opens on its drafts
 )
 
 // Operations of that loop.
@@ -235,10 +235,11 @@ func (c *checker) findStretchedTasks(effects []record.Effect) {
 	}
 }
 
-// hasOpenStretch reports whether a task of the loop must run on a draft, or the loop sprints.
+// hasOpenStretch reports whether a task of the loop must run on a draft, or the loop uses the fast
+// path.
 func (c *checker) hasOpenStretch(x *expectedStep) bool {
 	needsDraft := func(k *expectedTask) bool { return c.draftOf(k.id).Stretch != 0 }
-	return len(c.state.Sprints(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsDraft)
+	return len(c.state.FastPaths(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsDraft)
 }
 
 // checkStretchedLoop checks that the committed state is one that an unbroken loop could have.

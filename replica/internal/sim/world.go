@@ -72,15 +72,15 @@ type EventCounts struct {
 	discarded  int // attempts that had to wait for memory
 	divided    int // entries that have left pending changes
 
-	rounds   int // of loops
-	repaired int // failed tasks that a resumption has run again
-	restored int // members in which a step was undone
-	stores   int // that have committed several rounds
-	dropped  int // lost stretches
-	tight    int // rounds that were stored because a worker lacked memory
-	sprints  int // that have returned to the log
-	unheard  int // those that have ended without all answers
-	broken   int // faults directly after a batch or an answer
+	rounds    int // of loops
+	repaired  int // failed tasks that a resumption has run again
+	restored  int // members in which a step was undone
+	stores    int // that have committed several rounds
+	dropped   int // lost stretches
+	tight     int // rounds that were stored because a worker lacked memory
+	fastPaths int // that have returned to the log
+	unheard   int // those that have ended without all answers
+	broken    int // faults directly after a batch or an answer
 
 	stages  int // that have succeeded
 	skipped int // inputs
@@ -138,7 +138,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.stores += o.stores
 	s.dropped += o.dropped
 	s.tight += o.tight
-	s.sprints += o.sprints
+	s.fastPaths += o.fastPaths
 	s.unheard += o.unheard
 	s.broken += o.broken
 	s.stages += o.stages

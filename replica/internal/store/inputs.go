@@ -9,21 +9,21 @@ import (
 // knows nothing. The caller can hold the lock of the state.
 type ReadInputs func(worker string) (namespaces []string, manifests []*chunk.Manifest)
 
-// InputsWithoutTasks returns the data that a worker needs for calls that are no tasks: its reads, and
-// the calls of its members in sprints. The caller must hold the lock of the state.
+// InputsWithoutTasks returns the data that a worker needs for calls that are no tasks: its reads,
+// and the calls of its members on the fast path. The caller must hold the lock of the state.
 func (n *Store) InputsWithoutTasks(s *scheduler.State, worker string) (namespaces []string, manifests []*chunk.Manifest) {
 	if n.ReadInputs != nil {
 		namespaces, manifests = n.ReadInputs(worker)
 	}
-	for _, sprint := range s.Sprints(s.Clock) {
+	for _, fastPath := range s.FastPaths(s.Clock) {
 		hasMember := false
-		for _, name := range sprint.Group {
+		for _, name := range fastPath.Group {
 			if ns := s.Namespace(name); ns != nil && ns.Worker == worker {
 				namespaces, hasMember = append(namespaces, name), true
 			}
 		}
 		if hasMember {
-			manifests = append(manifests, sprint.Attached.Manifests()...)
+			manifests = append(manifests, fastPath.Attached.Manifests()...)
 		}
 	}
 	return namespaces, manifests

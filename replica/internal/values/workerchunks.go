@@ -7,7 +7,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// OfWorker reports for each of the chunks whether a task, read or sprint on a worker refers to it.
+// OfWorker reports for each of the chunks whether a task, read or fast-path run on a worker refers
+// to it.
 func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]bool {
 	f := chunkFinder{found: make(map[chunk.Hash]bool, len(hashes)), scanned: map[string]bool{}, attached: map[*chunk.Manifest]bool{}}
 	for _, h := range hashes {

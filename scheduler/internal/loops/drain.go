@@ -61,8 +61,8 @@ func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
 	return round > timeout || (isTight && isCheap)
 }
 
-// JudgeRound asks for a store if a drafted round has taken too long for a drain. The next round stays
-// in the log, because the state learns too late of the rounds of a sprint.
+// JudgeRound asks for a store if a drafted round has taken too long for a drain. The next round
+// stays in the log, because the state learns too late of the rounds of a fast-path run.
 func (d *DraftHolders) JudgeRound(x *Step, took int64, level uint64) {
 	h := &x.Stretch
 	isTooSlow := func(w *record.Worker) bool { return x.outlastsDrain(w, took) }
@@ -301,7 +301,7 @@ func (d *DraftHolders) ConcernOf(command record.Command, tokens *access.TokenLis
 		return func(*Step) bool { return true }
 	case *record.Deploy:
 		return func(x *Step) bool { return slices.ContainsFunc(x.Group, c.TakesOver) }
-	case *record.OpenStep: // only the leader knows the round of a sprint, and no draft can go back
+	case *record.OpenStep: // only the leader knows the round of a fast-path run, and no draft can go back
 		return func(x *Step) bool { return x.ID == c.ID && x.Round <= c.Rounds && c.Rounds < x.Rounds }
 	case *record.SetQueue:
 		return func(x *Step) bool { return c.Restricts() && x.usesQueue(c.Name) }
@@ -363,7 +363,7 @@ func (d *DraftHolders) ThreatTo(x *Step, access *access.Control, at record.Momen
 // RunsNoCode reports whether the parts of a loop now only report what its members have done. They need
 // neither its token nor the consent of its queue.
 func (x *Step) RunsNoCode(level uint64) bool {
-	return level >= since.RequestedStores && (x.Stretch.Phase == record.Storing || x.Stretch.IsIn(record.ReportingSprint))
+	return level >= since.RequestedStores && (x.Stretch.Phase == record.Storing || x.Stretch.IsIn(record.ReportingFastPath))
 }
 
 // PassesQueue reports whether a task with a draft starts despite the pause or the limits of its queue.
@@ -433,8 +433,8 @@ func (d *DraftHolders) FollowObstacles(command record.Command, at record.Moment)
 	switch c := command.(type) {
 	case *record.SetQueue, *record.SetFull:
 		d.Workers.MayBind = true
-	case *record.AdvanceSprint:
-		if x := d.Steps.Open[c.Loop]; x.Stretch.IsIn(record.Sprinting) {
+	case *record.AdvanceFastPath:
+		if x := d.Steps.Open[c.Loop]; x.Stretch.IsIn(record.OnFastPath) {
 			d.JudgeRound(x, c.Slowest, at.Level)
 		}
 	}

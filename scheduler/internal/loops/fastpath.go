@@ -11,52 +11,53 @@ import (
 )
 
 // Any loss drops a whole stretch, so nothing within a stretch must last, and its rounds need no
-// log. From the level SprintedRounds on, they run as a sprint: the leader passes the supersteps on
-// in memory (package leases), and the workers make the calls. The state sees two rounds of tasks,
-// and neither runs code:
+// log. From the level FastPathRounds on, they run on the fast path: the leader passes the
+// supersteps on in memory (package leases), and the workers make the calls. The state sees two
+// rounds of tasks, and neither runs code:
 //
-//	opening    one task for each member places and loads it, and is the pattern of its calls
-//	sprinting  the loop has no task; AdvanceSprint brings output, values and the number of the round
-//	reporting  the parts of the last round report what their members have done in that round: a value,
-//	           files, a vote, a failure, and the messages that are not delivered yet
+//	opening           one task for each member places and loads it, and is the pattern of its calls
+//	on the fast path  the loop has no task; AdvanceFastPath brings output, values and the number of the round
+//	reporting         the parts of the last round report what their members have done in that round: a value,
+//	                  files, a vote, a failure, and the messages that are not delivered yet
 //
-// So a sprint has a single way out, and the rules of the log deal with everything unusual. Suppose
-// that c3 sends a message with a priority in the second superstep of round 40. The leader ends the
-// sprint with that superstep. The parts of round 40 then submit all messages of the superstep, and
-// the log delivers them in the usual order. Round 41 can open the next sprint, on the same drafts.
+// So a fast-path run has a single way out, and the rules of the log deal with everything unusual.
+// Suppose that c3 sends a message with a priority in the second superstep of round 40. The leader
+// ends the fast-path run with that superstep. The parts of round 40 then submit all messages of the
+// superstep, and the log delivers them in the usual order. Round 41 can open the next fast-path
+// run, on the same drafts.
 //
-//	fastpath.go     which loops sprint
+//	fastpath.go     which loops use the fast path
 //	fastpath.go  the command of the leader
 //	step.go    what the leader reads
 
-// Limits of the messages that the part of a sprint's last round reports. They stem from many calls,
-// so the limits of one task would be too low. Package superstep has the same numbers for the
+// Limits of the messages that the part of a fast-path run's last round reports. They stem from many
+// calls, so the limits of one task would be too low. Package superstep has the same numbers for the
 // workers.
 const (
 	MaxUndelivered      = 20_000
 	MaxUndeliveredBytes = 4 << 20
 )
 
-func readSprint(r *wire.Reader) record.Sprint {
-	return record.Sprint{Phase: record.SprintPhase(r.Uint()), Number: r.Uint(), First: r.Uint(), Told: r.Uint(),
+func readFastPath(r *wire.Reader) record.FastPath {
+	return record.FastPath{Phase: record.FastPathPhase(r.Uint()), Number: r.Uint(), First: r.Uint(), Told: r.Uint(),
 		Superstep: r.Uint(), Unheard: record.ReadStrings(r)}
 }
 
-// OpensSprint reports whether a live task of a loop, which can be nil, opens a sprint.
-func (x *Step) OpensSprint(t *record.Task) bool {
-	return x != nil && x.Stretch.IsIn(record.OpeningSprint) && t.IsPart()
+// OpensFastPath reports whether a live task of a loop, which can be nil, opens a fast-path run.
+func (x *Step) OpensFastPath(t *record.Task) bool {
+	return x != nil && x.Stretch.IsIn(record.OpeningFastPath) && t.IsPart()
 }
 
-// ReportsSprint is like OpensSprint for the parts of a sprint's last round.
-func (x *Step) ReportsSprint(t *record.Task) bool {
-	return x != nil && x.Stretch.IsIn(record.ReportingSprint) && t.IsPart()
+// ReportsFastPath is like OpensFastPath for the parts of a fast-path run's last round.
+func (x *Step) ReportsFastPath(t *record.Task) bool {
+	return x != nil && x.Stretch.IsIn(record.ReportingFastPath) && t.IsPart()
 }
 
-// NewPartID returns the ID of the next part for a position. A sprint can end in its first round, and a
-// late report of an opening task must not pass for that round's part.
+// NewPartID returns the ID of the next part for a position. A fast-path run can end in its first
+// round, and a late report of an opening task must not pass for that round's part.
 func (x *Step) NewPartID(position int) string {
 	id := x.PartID(x.Round, position)
-	if x.Stretch.IsIn(record.OpeningSprint) {
+	if x.Stretch.IsIn(record.OpeningFastPath) {
 		return x.ID + "/o" + strings.TrimPrefix(id, x.ID+"/r")
 	}
 	return id
@@ -64,32 +65,33 @@ func (x *Step) NewPartID(position int) string {
 
 // SubmitLimits returns the greatest number of submissions in the report of a task, and their greatest size.
 func (l *Store) SubmitLimits(t *record.Task, level uint64) (count, bytes int) {
-	if l.Of(t).ReportsSprint(t) {
+	if l.Of(t).ReportsFastPath(t) {
 		return MaxUndelivered, MaxUndeliveredBytes
 	}
 	return record.SubmitLimit(level), record.MaxSubmitBytes
 }
 
-// CountSprintedSupersteps adds the supersteps that have run outside the log to the depth of a new
-// message. So an endless exchange of messages ends at the same superstep as without a sprint.
-func (x *Step) CountSprintedSupersteps(message, parent *record.Task) {
-	if x.ReportsSprint(parent) {
-		message.Depth += uint32(x.Stretch.Sprint.Superstep)
+// CountFastPathSupersteps adds the supersteps that have run outside the log to the depth of a new
+// message. So an endless exchange of messages ends at the same superstep as without the fast path.
+func (x *Step) CountFastPathSupersteps(message, parent *record.Task) {
+	if x.ReportsFastPath(parent) {
+		message.Depth += uint32(x.Stretch.FastPath.Superstep)
 	}
 }
 
-// lossAroundSprint is the part of lossInReport for the tasks that open or report a sprint.
+// lossAroundFastPath is the part of lossInReport for the tasks that open or report a fast-path run.
 //
 // A report with the messages of many calls can exceed a limit that each call has kept. That is no
-// failure of the loop. The log therefore repeats these rounds itself, and judges each call. The next
-// sprint may end in the same way, so the loop first stores some ordinary rounds, as after a shortage of memory.
-func (x *Step) lossAroundSprint(t *record.Task, c *record.Complete, checked record.Result) string {
+// failure of the loop. The log therefore repeats these rounds itself, and judges each call. The
+// next fast-path run may end in the same way, so the loop first stores some ordinary rounds, as
+// after a shortage of memory.
+func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked record.Result) string {
 	hasRunCode := len(c.Submits) > 0 || c.Files != nil
-	if x.OpensSprint(t) && hasRunCode {
+	if x.OpensFastPath(t) && hasRunCode {
 		return "worker " + t.Worker + " has run code in a task that only loads namespace " + t.Namespace
 	}
 	isOversized := c.Oversized || checked.Code == record.Limit
-	if !x.ReportsSprint(t) || !isOversized {
+	if !x.ReportsFastPath(t) || !isOversized {
 		return ""
 	}
 	h := &x.Stretch
@@ -102,25 +104,26 @@ func (x *Step) lossAroundSprint(t *record.Task, c *record.Complete, checked reco
 	return cause + ": " + checked.Detail
 }
 
-// The calls of a sprint pass no rule of tasks. So a loop sprints only where those rules would let all
-// its calls start: no queue has limits, and the tokens of the loop and of its workers cover everything.
-// Other stretches keep their rounds in the log.
+// The calls of a fast-path run pass no rule of tasks. So a loop uses the fast path only where those
+// rules would let all its calls start: no queue has limits, and the tokens of the loop and of its
+// workers cover everything. Other stretches keep their rounds in the log.
 //
-// A sprint costs one further round of tasks. A loop therefore also stays in the log while a sprint would
-// not pay: after a round with files or a long call, and after sprints that have ended soon.
+// A fast-path run costs one further round of tasks. A loop therefore also stays in the log while a
+// fast-path run would not pay: after a round with files or a long call, and after fast-path runs
+// that have ended soon.
 
-func readSprintRest(r *wire.Reader) record.SprintRest {
-	return record.SprintRest{Until: r.Uint(), Setbacks: r.Uint()}
+func readFastPathBackoff(r *wire.Reader) record.FastPathBackoff {
+	return record.FastPathBackoff{Until: r.Uint(), Setbacks: r.Uint()}
 }
 
-// JudgeForSprint follows the success of a loop's task. If that task has created files or has taken
-// long, a sprint would not pay, so the next round runs as tasks too.
-func (l *Store) JudgeForSprint(t *record.Task, c *record.Complete, level uint64) {
+// JudgeForFastPath follows the success of a loop's task. If that task has created files or has
+// taken long, a fast-path run would not pay, so the next round runs as tasks too.
+func (l *Store) JudgeForFastPath(t *record.Task, c *record.Complete, level uint64) {
 	x := l.Of(t)
-	if level < since.SprintedRounds || x == nil || x.Stretch.Every == 0 {
+	if level < since.FastPathRounds || x == nil || x.Stretch.Every == 0 {
 		return
 	}
-	isCall := !x.OpensSprint(t) && !x.ReportsSprint(t)
+	isCall := !x.OpensFastPath(t) && !x.ReportsFastPath(t)
 	isUnsuited := c.Files != nil || c.Duration >= record.LongCall
 	if isCall && isUnsuited {
 		x.Stretch.Rest.Skip(x.Round + 1)
@@ -158,16 +161,17 @@ func admittedMembers(l *access.TokenList, w *record.Worker, x *Step) (count int,
 	return count, count > 0
 }
 
-// HindersSprint reports whether a worker could hold a member of a loop, but cannot take part in its sprint.
-func HindersSprint(l *access.TokenList, w *record.Worker, x *Step) bool {
+// HindersFastPath reports whether a worker could hold a member of a loop, but cannot take part in
+// its fast-path run.
+func HindersFastPath(l *access.TokenList, w *record.Worker, x *Step) bool {
 	members, getsParts := admittedMembers(l, w, x)
-	return getsParts && (members < len(x.Group) || !w.KnowsSprints())
+	return getsParts && (members < len(x.Group) || !w.KnowsFastPaths())
 }
 
-// CanSprint reports whether all workers that have or may get the members of a stretch can take part in a
-// sprint. The first tasks of a stretch can run anywhere.
-func (d *DraftHolders) CanSprint(x *Step, tokens *access.TokenList) bool {
-	hinders := func(w *record.Worker) bool { return HindersSprint(tokens, w, x) }
+// CanUseFastPath reports whether all workers that have or may get the members of a stretch can take
+// part in a fast-path run. The first tasks of a stretch can run anywhere.
+func (d *DraftHolders) CanUseFastPath(x *Step, tokens *access.TokenList) bool {
+	hinders := func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }
 	if !slices.Contains(x.Stretch.Drafts, 0) {
 		holders, areAll := d.holdersOf(x)
 		return areAll && !slices.ContainsFunc(holders, hinders)
@@ -198,23 +202,23 @@ func (d *DraftHolders) holdersOf(x *Step) (holders []*record.Worker, areAll bool
 	return holders, true
 }
 
-// BeginSprint follows the success of all opening tasks, and reports whether the leader takes over. If
-// a worker that has joined meanwhile hinders that, the round begins again in the log.
-func (d *DraftHolders) BeginSprint(x *Step, tokens *access.TokenList, now int64) bool {
+// BeginFastPath follows the success of all opening tasks, and reports whether the leader takes
+// over. If a worker that has joined meanwhile hinders that, the round begins again in the log.
+func (d *DraftHolders) BeginFastPath(x *Step, tokens *access.TokenList, now int64) bool {
 	holders, _ := d.holdersOf(x) // the leader notices a lost one
-	if slices.ContainsFunc(holders, func(w *record.Worker) bool { return HindersSprint(tokens, w, x) }) {
+	if slices.ContainsFunc(holders, func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }) {
 		d.Steps.AbandonStretch(x, now)
 		return false
 	}
-	x.Stretch.Sprint.Phase = record.Sprinting
+	x.Stretch.FastPath.Phase = record.OnFastPath
 	x.Stretch.Pace.Since = 0 // the leader measures the rounds
 	return true
 }
 
-// fits reports whether the numbers of a command are possible in the sprint of a loop.
-func fits(c *record.AdvanceSprint, x *Step) bool {
-	isMisplaced := func(n record.SprintNote) bool {
-		return n.Round < x.Stretch.Sprint.First || n.Round > c.Round || n.Position >= uint64(len(x.Group))
+// fits reports whether the numbers of a command are possible in the fast-path run of a loop.
+func fits(c *record.AdvanceFastPath, x *Step) bool {
+	isMisplaced := func(n record.FastPathNote) bool {
+		return n.Round < x.Stretch.FastPath.First || n.Round > c.Round || n.Position >= uint64(len(x.Group))
 	}
 	if c.End != nil && (c.End.Superstep >= record.MaxMessageDepth || c.End.Elapsed < 0) {
 		return false
@@ -222,16 +226,16 @@ func fits(c *record.AdvanceSprint, x *Step) bool {
 	return c.Round >= x.Round && !slices.ContainsFunc(c.Notes, isMisplaced)
 }
 
-func (l *Store) AdvanceSprint(c *record.AdvanceSprint, at record.Moment) record.Result {
+func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) record.Result {
 	x := l.Open[c.Loop]
-	if x == nil || !x.Stretch.IsIn(record.Sprinting) || x.Stretch.Sprint.Number != c.Sprint {
+	if x == nil || !x.Stretch.IsIn(record.OnFastPath) || x.Stretch.FastPath.Number != c.FastPath {
 		return record.Refuse(record.Stale, "loop %.200s is not in that sprint", c.Loop)
 	}
 	h := &x.Stretch
-	lost, isNext := c.Lost, c.Serial == h.Sprint.Told+1
+	lost, isNext := c.Lost, c.Serial == h.FastPath.Told+1
 	switch {
 	case !isNext && lost != "": // a new leader need not know the last command of its predecessor
-	case c.Serial <= h.Sprint.Told:
+	case c.Serial <= h.FastPath.Told:
 		return record.Result{Code: record.Duplicate}
 	case !isNext || !fits(c, x):
 		lost = "the leader has miscounted the rounds since the last store"
@@ -243,34 +247,35 @@ func (l *Store) AdvanceSprint(c *record.AdvanceSprint, at record.Moment) record.
 	if lost != "" {
 		l.LoseStretch(x, lost, at.Now)
 	} else if c.End != nil {
-		l.endSprint(x, c.End, at)
+		l.endFastPath(x, c.End, at)
 	}
 	return record.Result{Code: record.OK}
 }
 
-func (l *Store) recordProgress(x *Step, c *record.AdvanceSprint, at record.Moment) {
+func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Moment) {
 	h := &x.Stretch
-	h.Sprint.Told++
+	h.FastPath.Told++
 	if c.Round > x.Round {
 		h.Explain(record.NoCause) // a round has ended without a store
 		h.Pace.Round = record.RecentPeak(h.Pace.Round, c.Slowest)
 	}
-	l.Counts.SprintedRounds += c.Round - x.Round
-	l.Counts.SprintedMessages += c.Letters
+	l.Counts.FastPathRounds += c.Round - x.Round
+	l.Counts.FastPathMessages += c.Letters
 	x.Round = c.Round
 	l.journalNotes(x, c.Notes, at.Level)
 	l.Changed(x, at.Now)
 }
 
-// FullSuperstepNotice is the warning of a loop whose sprint has ended with SprintEnd.IsFull.
+// FullSuperstepNotice is the warning of a loop whose fast-path run has ended with
+// FastPathEnd.IsFull.
 const FullSuperstepNotice = "the messages of a round are too many or too large to stay in memory, so they pass through the log, which is much slower: " +
 	"send fewer or smaller messages in each round"
 
-// endSprint lets createParts create the parts that report the present round.
-func (l *Store) endSprint(x *Step, end *record.SprintEnd, at record.Moment) {
+// endFastPath lets createParts create the parts that report the present round.
+func (l *Store) endFastPath(x *Step, end *record.FastPathEnd, at record.Moment) {
 	h := &x.Stretch
-	h.Sprint.Phase, h.Sprint.Superstep, h.Sprint.Unheard = record.ReportingSprint, end.Superstep, end.Unheard
-	h.Rest.FollowSprint(h.Sprint.First, x.Round)
+	h.FastPath.Phase, h.FastPath.Superstep, h.FastPath.Unheard = record.ReportingFastPath, end.Superstep, end.Unheard
+	h.Rest.FollowFastPath(h.FastPath.First, x.Round)
 	h.Pace.Since = max(at.Now-end.Elapsed, 1)
 	x.resetRound()
 	if end.IsFull {
@@ -285,13 +290,13 @@ func (l *Store) journalNotice(x *Step, text string, level uint64) {
 	j.Save()
 }
 
-// scopeOfCall returns the scope that a call of a sprint would have as a task.
+// scopeOfCall returns the scope that a call of a fast-path run would have as a task.
 func (x *Step) scopeOfCall(position uint64, isPart bool) record.Scope {
 	return record.ScopeOf(x.By, record.Run, x.Group[position], x.CallOptions(isPart))
 }
 
-// journalNotes is like JournalReport for the calls of a sprint.
-func (l *Store) journalNotes(x *Step, notes []record.SprintNote, level uint64) {
+// journalNotes is like JournalReport for the calls of a fast-path run.
+func (l *Store) journalNotes(x *Step, notes []record.FastPathNote, level uint64) {
 	if len(notes) == 0 {
 		return
 	}
@@ -311,14 +316,15 @@ func (l *Store) journalNotes(x *Step, notes []record.SprintNote, level uint64) {
 	j.Save()
 }
 
-// unheardNotes returns the notes in the report of a sprint, unless the leader has told them already.
-func (x *Step) unheardNotes(t *record.Task, c *record.Complete) (notes []record.SprintNote) {
-	p := &x.Stretch.Sprint
+// unheardNotes returns the notes in the report of a fast-path run, unless the leader has told them
+// already.
+func (x *Step) unheardNotes(t *record.Task, c *record.Complete) (notes []record.FastPathNote) {
+	p := &x.Stretch.FastPath
 	if !slices.Contains(p.Unheard, t.Worker) {
 		return nil
 	}
 	for _, outcome := range c.Notes {
-		notes = append(notes, record.SprintNote{Round: x.Round, Position: t.Link().Sender, IsPart: p.Superstep == 0, Outcome: outcome})
+		notes = append(notes, record.FastPathNote{Round: x.Round, Position: t.Link().Sender, IsPart: p.Superstep == 0, Outcome: outcome})
 	}
 	return notes
 }

@@ -179,7 +179,7 @@ func (l *Store) JournalReport(t *record.Task, c *record.Complete, at record.Mome
 		return
 	}
 	o := record.ReadOutcome(c.Outcome)
-	if x.ReportsSprint(t) { // the texts of the round come in notes
+	if x.ReportsFastPath(t) { // the texts of the round come in notes
 		l.journalNotes(x, x.unheardNotes(t, c), at.Level)
 		o = record.OutcomeParts{Value: o.Value, FileNames: o.FileNames}
 	}

@@ -53,14 +53,14 @@ func (x *Step) suitsDraft(t *record.Task) bool {
 	return !asksForMore && len(own.After) == 0
 }
 
-// MisplacesDraft reports whether a task would begin a draft or a sprint on a worker that cannot keep it.
-// Such a worker has joined after the stretch began.
+// MisplacesDraft reports whether a task would begin a draft or a fast-path run on a worker that
+// cannot keep it. Such a worker has joined after the stretch began.
 func (l *Store) MisplacesDraft(t *record.Task, w *record.Worker) bool {
 	x := l.StretchOf(t)
 	if x == nil {
 		return false
 	}
-	return (x.OpensSprint(t) && !w.KnowsSprints()) || x.objectionTo(w) != record.NoCause
+	return (x.OpensFastPath(t) && !w.KnowsFastPaths()) || x.objectionTo(w) != record.NoCause
 }
 
 func DescribeLostHolder(member string) string {
@@ -247,7 +247,7 @@ func (x *Step) IsStoreTask(t *record.Task) bool {
 
 func (l *Store) BeginStore(x *Step, at record.Moment) {
 	x.Stretch.Enter(record.Storing)
-	x.Stretch.Sprint = record.Sprint{}
+	x.Stretch.FastPath = record.FastPath{}
 	x.Stretch.StartClock(at)
 	l.Changed(x, at.Now)
 }
@@ -415,7 +415,7 @@ func (x *Step) WithholdsEffects(t *record.Task, c *record.Complete, at record.Mo
 // WithholdEffects keeps the effects of a successful task, and returns the verdict for the rest of its report.
 func (l *Store) WithholdEffects(x *Step, t *record.Task, v record.Verdict, chunks *blobs.ChunkStore) record.Verdict {
 	h, c, sender := &x.Stretch, v.Report, *t
-	x.CountSprintedSupersteps(&sender, t)
+	x.CountFastPathSupersteps(&sender, t)
 	e := Effects{Sender: &sender, Report: &record.Complete{Status: record.Success, Submits: c.Submits, Timers: c.Timers, Replies: c.Replies, Removes: c.Removes}}
 	for _, child := range v.Children {
 		if input := child.Options.AttachedOrNil().OnlyInput(); input != nil {
@@ -453,9 +453,9 @@ func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) 
 
 // outgrowsStretch reports whether a task has done what no stretch can withhold. n is its namespace.
 //
-// A task that waits or lacks an import has spoilt its draft, but workers begin no draft with such code
-// (Complete.Undraftable). A withheld removal would cancel the messages of its namespace to itself too late.
-// The calls of a sprint are no tasks, so no subtask can depend on them.
+// A task that waits or lacks an import has spoilt its draft, but workers begin no draft with such
+// code (Complete.Undraftable). A withheld removal would cancel the messages of its namespace to
+// itself too late. The calls of a fast-path run are no tasks, so no subtask can depend on them.
 func (d *DraftHolders) outgrowsStretch(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
 	switch {
 	case c.Status == record.Blocked, c.Status == record.Incomplete:
@@ -464,7 +464,7 @@ func (d *DraftHolders) outgrowsStretch(x *Step, t *record.Task, c *record.Comple
 		return c.Undraftable
 	case c.Status != record.Success:
 		return false
-	case x.ReportsSprint(t) && x.DependsOnCall(c.Submits):
+	case x.ReportsFastPath(t) && x.DependsOnCall(c.Submits):
 		return true
 	case !c.Removes:
 		return x.Stretch.Withheld.Bytes > maxWithheldBytes && len(c.Submits) > 0

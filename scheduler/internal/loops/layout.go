@@ -137,14 +137,15 @@ func (f *Footholds) admitsGroup(x *Step, probe *record.Task) func(*record.Worker
 	}
 }
 
-// isWorking reports whether a worker can be running the loop. A task that waits on its worker behind
-// other work does not count. A sprint has no tasks. It runs unless one of its workers is silent, or is
-// filled by other work. A stretch for whose silent worker the farm still waits counts as working too.
+// isWorking reports whether a worker can be running the loop. A task that waits on its worker
+// behind other work does not count. A fast-path run has no tasks. It runs unless one of its workers
+// is silent, or is filled by other work. A stretch for whose silent worker the farm still waits
+// counts as working too.
 func (d *Division) isWorking() bool {
 	if len(d.silent) > 0 {
 		return true
 	}
-	if d.loop.Stretch.IsIn(record.Sprinting) {
+	if d.loop.Stretch.IsIn(record.OnFastPath) {
 		isFilled := func(s *site) bool { return s.drafts > 0 && s.Vacant == 0 }
 		return !d.cutOff && !slices.ContainsFunc(d.sites, isFilled)
 	}

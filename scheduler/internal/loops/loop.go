@@ -138,7 +138,7 @@ func (l *Store) CountVote(t *record.Task, c *record.Complete) {
 
 // cut is the order to give up a round. It is zero while there is none.
 type cut struct {
-	round uint64 // as far as the state has known it; a sprint can be ahead
+	round uint64 // as far as the state has known it; a fast-path run can be ahead
 	at    int64  // log time from which the order applies
 }
 
@@ -262,14 +262,14 @@ func (r *RoundCutter) isUntouched(x *Step) bool {
 // AdvanceCut continues the cut of a round. It reports whether the caller must cancel the tasks for which
 // IsCutOff is true.
 //
-// The cut waits for a store, which only keeps finished work. It also waits for a sprint, whose present round
-// the state does not know. The leader ends a sprint soon after a stop.
+// The cut waits for a store, which only keeps finished work. It also waits for a fast-path run,
+// whose present round the state does not know. The leader ends a fast-path run soon after a stop.
 func (r *RoundCutter) AdvanceCut(x *Step, at record.Moment) (mustCancel bool) {
 	switch h := &x.Stretch; {
 	case !x.Cut.IsOrdered():
 		return false
 	case r.isCutOver(x):
-	case x.Cut.at > at.Now, h.Phase == record.Storing, h.Phase == record.Committing, h.IsIn(record.Sprinting):
+	case x.Cut.at > at.Now, h.Phase == record.Storing, h.Phase == record.Committing, h.IsIn(record.OnFastPath):
 		return false
 	case r.dropIfHarmless(x, at):
 	case h.Phase == record.Drafting:

@@ -86,7 +86,7 @@ func (d *DraftHolders) DropSpoilt(x *Step, t *record.Task, c *record.Complete, c
 func (x *Step) lossInReport(t *record.Task, c *record.Complete, checked record.Result) string {
 	h := &x.Stretch
 	continuesDraft := c.Stretch == h.Number && c.Draft == h.Drafts[x.Positions[t.Namespace]]
-	if cause := x.lossAroundSprint(t, c, checked); cause != "" {
+	if cause := x.lossAroundFastPath(t, c, checked); cause != "" {
 		return cause
 	}
 	switch {
@@ -125,7 +125,7 @@ func (l *Store) LeaveStretch(x *Step, t *record.Task, at record.Moment) {
 	case x.IsStoreTask(t):
 		t.Link().Void = true
 		l.LoseStretch(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled", at.Now)
-	case l.IsDropped(t), x.OpensSprint(t) && t.State == record.Succeeded:
+	case l.IsDropped(t), x.OpensFastPath(t) && t.State == record.Succeeded:
 		t.Link().Void = true
 	case t.State != record.Succeeded && h.CanBeLost():
 		l.failInStretch(x, t, at)
@@ -205,7 +205,7 @@ func (l *Store) RepeatRound(x *Step, ordinaryUntil uint64, now int64) {
 // rememberFailure records the task that has spoilt a stretch.
 func (x *Step) rememberFailure(t *record.Task, usesRetry bool) {
 	c := &x.Stretch.CatchUp
-	standsForMessage := x.ReportsSprint(t) && x.Stretch.Sprint.Superstep > 0
+	standsForMessage := x.ReportsFastPath(t) && x.Stretch.FastPath.Superstep > 0
 	c.Round, c.Position, c.InPart = x.Round, uint64(x.Positions[t.Namespace]), t.IsPart() && !standsForMessage
 	c.UsesRetry, c.IsSkipped = usesRetry, false
 }

@@ -153,7 +153,7 @@ func (f *Footholds) Loaded() {
 	f.followLevel()
 	for _, x := range f.Steps.Loops {
 		f.keep(x)
-		f.CountSprinters(x)
+		f.CountFastPathMembers(x)
 	}
 }
 
@@ -224,7 +224,7 @@ func (f *Footholds) FollowCommand(c record.Command, at record.Moment) {
 // isUnderWay reports whether a loop has seats, or could get some. The parts of its first round wait
 // like single tasks, so all of them must have started.
 func (f *Footholds) isUnderWay(x *Step) bool {
-	if len(x.Foothold.Seats) > 0 || x.Stretch.IsIn(record.Sprinting) {
+	if len(x.Foothold.Seats) > 0 || x.Stretch.IsIn(record.OnFastPath) {
 		return true
 	}
 	used := f.Placement.UsedBy(x.AsTenant())
@@ -283,7 +283,7 @@ func (f *Footholds) review(x *Step, at record.Moment) {
 		x.Foothold.idleSince = idleSince
 	default:
 		f.keepOnlyAnchors(x, at)
-		x.Foothold.mustLeave = x.Foothold.mustLeave || x.Stretch.IsIn(record.Sprinting)
+		x.Foothold.mustLeave = x.Foothold.mustLeave || x.Stretch.IsIn(record.OnFastPath)
 		if x.HoldsAnchors(at.Level) { // its seats are no reason for further patience
 			x.Foothold.idleSince = idleSince
 		}
@@ -298,7 +298,7 @@ func (f *Footholds) Guide(t *record.Task, n *record.Namespace, prefer *placement
 	prefer.Loop = f.Steps.lenderOf(t, n)
 	if x := f.Steps.StretchOf(t); x != nil {
 		prefer.Bound = f.Steps.HasDraft(t) || x.beginsDraftOnHolder(t, prefer)
-		prefer.Instant = x.IsStoreTask(t) || x.OpensSprint(t) || x.ReportsSprint(t)
+		prefer.Instant = x.IsStoreTask(t) || x.OpensFastPath(t) || x.ReportsFastPath(t)
 	}
 }
 
@@ -395,7 +395,7 @@ func (f *Footholds) followLevel() {
 // awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would bring
 // its store nearer, and anchors would block the work for which somebody has paused the queue.
 func (f *Footholds) awaitsResumption(x *Step) bool {
-	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.Stretch.IsIn(record.Sprinting)
+	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.Stretch.IsIn(record.OnFastPath)
 }
 
 // keepOnlyAnchors gives up all other seats of a loop. No share then decides when the loop must leave, so

@@ -286,17 +286,17 @@ type Step struct {
 	Trace    record.StepTrace
 
 	// The other fields exist only in an open step, and follow from the records.
-	Positions   map[string]int
-	expected    int            // members with partExpected
-	Live, Parts int            // live tasks, and the parts among them
-	lateParts   int            // parts that are latecomers
-	Admitted    int            // live tasks in the phase admitted
-	InSuperstep map[uint64]int // live tasks of a loop by their superstep
-	Held        map[int]*heap.Heap[HeldMessage]
-	Counted     uint64 // its bytes in the account of memory
-	sprintShows bool   // in Worker.Sprinters
-	wakeIndex   heap.Position
-	dirty       bool
+	Positions     map[string]int
+	expected      int            // members with partExpected
+	Live, Parts   int            // live tasks, and the parts among them
+	lateParts     int            // parts that are latecomers
+	Admitted      int            // live tasks in the phase admitted
+	InSuperstep   map[uint64]int // live tasks of a loop by their superstep
+	Held          map[int]*heap.Heap[HeldMessage]
+	Counted       uint64 // its bytes in the account of memory
+	fastPathShows bool   // in Worker.FastPathMembers
+	wakeIndex     heap.Position
+	dirty         bool
 
 	// Work for advanceStep.
 	Pending bool     // it is in Store.Pending
@@ -673,8 +673,8 @@ func (x *Step) LentTo(t *record.Task, tasks active.TaskTable, level uint64) []by
 	return x.Loan.work
 }
 
-// MayLoseLetterFiles reports whether a loop keeps files, and could use a worker whose release discards
-// the files of the messages in a sprint.
+// MayLoseLetterFiles reports whether a loop keeps files, and could use a worker whose release
+// discards the files of the messages on the fast path.
 func (x *Step) MayLoseLetterFiles(workers []*record.Worker, level uint64) bool {
 	if _, files := lentFields(x.Task.Body); level < since.LentToMessages || files == nil {
 		return false
@@ -713,8 +713,8 @@ func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
 	})
 }
 
-// JudgeSprint adds the consequences of the workers to the description of a running sprint.
-func (d *DraftHolders) JudgeSprint(x *Step, v *record.SprintInfo, at record.Moment) {
+// JudgeFastPath adds the consequences of the workers to the description of an active fast-path run.
+func (d *DraftHolders) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
 	holders, areAll := d.holdersOf(x)
 	if !areAll {
 		name := x.Group[slices.IndexFunc(x.Group, func(name string) bool { return d.Of(name) == nil })]
@@ -726,36 +726,36 @@ func (d *DraftHolders) JudgeSprint(x *Step, v *record.SprintInfo, at record.Mome
 	}
 }
 
-// CountSprinters follows each change of a step. A sprint has no tasks, so Worker.Busy needs the number
-// of its members on each worker. No rule reads these numbers.
-func (d *DraftHolders) CountSprinters(x *Step) {
-	if x.sprintShows == x.Stretch.IsIn(record.Sprinting) {
+// CountFastPathMembers follows each change of a step. A fast-path run has no tasks, so Worker.Busy
+// needs the number of its members on each worker. No rule reads these numbers.
+func (d *DraftHolders) CountFastPathMembers(x *Step) {
+	if x.fastPathShows == x.Stretch.IsIn(record.OnFastPath) {
 		return
 	}
-	x.sprintShows = !x.sprintShows
-	if !x.sprintShows {
+	x.fastPathShows = !x.fastPathShows
+	if !x.fastPathShows {
 		for _, w := range d.Workers.List {
-			w.Sprinters = slices.DeleteFunc(w.Sprinters, func(id string) bool { return id == x.ID })
+			w.FastPathMembers = slices.DeleteFunc(w.FastPathMembers, func(id string) bool { return id == x.ID })
 		}
 		return
 	}
 	for _, name := range x.Group {
 		if w := d.Of(name); w != nil {
-			w.Sprinters = append(w.Sprinters, x.ID)
+			w.FastPathMembers = append(w.FastPathMembers, x.ID)
 		}
 	}
 }
 
-// CountReturnedSprinters follows the registration of a worker. A lost worker that returns before the
-// leader has given up its sprints still holds their members.
-func (d *DraftHolders) CountReturnedSprinters(w *record.Worker) {
+// CountReturnedFastPathMembers follows the registration of a worker. A lost worker that returns
+// before the leader has given up its fast-path runs still holds their members.
+func (d *DraftHolders) CountReturnedFastPathMembers(w *record.Worker) {
 	for _, x := range d.Steps.Loops {
-		if !x.sprintShows {
+		if !x.fastPathShows {
 			continue
 		}
 		for _, name := range x.Group {
 			if d.Of(name) == w {
-				w.Sprinters = append(w.Sprinters, x.ID)
+				w.FastPathMembers = append(w.FastPathMembers, x.ID)
 			}
 		}
 	}

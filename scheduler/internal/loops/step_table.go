@@ -382,21 +382,21 @@ func (x *Step) Record() []byte {
 // Tags of the fields at the end of a step's record. A field that is zero is left out, so earlier
 // releases can read the record of a step that uses nothing new.
 const (
-	tagStretch     = 10
-	tagPace        = 11
-	tagShortage    = 16
-	tagRestart     = 20
-	tagHadInterval = 25
-	tagSprint      = 30
-	tagSprintRest  = 31
-	tagFoothold    = 35
-	tagCadence     = 40
-	tagWithheld    = 41
-	tagCatchUp     = 42
-	tagExit        = 50
-	tagSteering    = 55
-	tagCut         = 65
-	tagTrace       = 70
+	tagStretch         = 10
+	tagPace            = 11
+	tagShortage        = 16
+	tagRestart         = 20
+	tagHadInterval     = 25
+	tagFastPath        = 30
+	tagFastPathBackoff = 31
+	tagFoothold        = 35
+	tagCadence         = 40
+	tagWithheld        = 41
+	tagCatchUp         = 42
+	tagExit            = 50
+	tagSteering        = 55
+	tagCut             = 65
+	tagTrace           = 70
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -417,11 +417,11 @@ func (x *Step) appendTagged(b []byte) []byte {
 	if x.HadInterval {
 		b = wire.AppendBytes(wire.AppendUint(b, tagHadInterval), nil)
 	}
-	if p := &x.Stretch.Sprint; p.Phase != record.NoSprint {
-		b = wire.AppendBytes(wire.AppendUint(b, tagSprint), p.Append(nil))
+	if p := &x.Stretch.FastPath; p.Phase != record.NoFastPath {
+		b = wire.AppendBytes(wire.AppendUint(b, tagFastPath), p.Append(nil))
 	}
-	if r := &x.Stretch.Rest; *r != (record.SprintRest{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagSprintRest), r.Append(nil))
+	if r := &x.Stretch.Rest; *r != (record.FastPathBackoff{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagFastPathBackoff), r.Append(nil))
 	}
 	if x.Foothold.exists() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFoothold), x.Foothold.append(nil))
@@ -463,10 +463,10 @@ func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
 		x.Continued, x.Interrupted, x.Repaired = value.Uint(), value.Bool(), value.Bool()
 	case tagHadInterval:
 		x.HadInterval = true
-	case tagSprint:
-		x.Stretch.Sprint = readSprint(value)
-	case tagSprintRest:
-		x.Stretch.Rest = readSprintRest(value)
+	case tagFastPath:
+		x.Stretch.FastPath = readFastPath(value)
+	case tagFastPathBackoff:
+		x.Stretch.Rest = readFastPathBackoff(value)
 	case tagFoothold:
 		x.Foothold.read(value)
 	case tagCadence:

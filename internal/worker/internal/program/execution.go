@@ -312,7 +312,7 @@ func (x *execution) countFiles() (f *outcome.Failure) {
 		f = x.countLostFiles()
 	}
 	// A process that delivers letters looks at HOME itself, and ends after a call that adds an entry.
-	isHomeWatched := x.attempt.InSprint && p.knowsLetters && p.requests > 1 && p.death == nil
+	isHomeWatched := x.attempt.OnFastPath && p.knowsLetters && p.requests > 1 && p.death == nil
 	if !isHomeWatched {
 		p.folder.CountHome(x.ctx, &x.attempt.Lost)
 	}

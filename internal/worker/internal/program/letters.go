@@ -6,9 +6,9 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// In a sprint, one exchange can deliver several letters, see protocol.Letter. The process announces each
-// of them. So each gets the whole timeout and its own limits for subtasks, and the worker knows which one
-// has ended the process.
+// On the fast path, one exchange can deliver several letters, see protocol.Letter. The process
+// announces each of them. So each gets the whole timeout and its own limits for subtasks, and the
+// worker knows which one has ended the process.
 
 // listLetters returns the letters that can follow the call. The caller must hold the lock.
 func (x *execution) listLetters() []protocol.Letter {

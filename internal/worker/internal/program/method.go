@@ -326,7 +326,7 @@ func (x *execution) fillValue(o *api.Outcome) *outcome.Failure {
 func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 	var arguments []chunk.Chunk
 	var f *outcome.Failure
-	if !x.attempt.InSprint {
+	if !x.attempt.OnFastPath {
 		arguments, f = x.cfg.Namespaces.AttachArguments(c.Submits)
 	}
 	if f != nil {

@@ -89,7 +89,7 @@ func (r *Attempt) SendProgress(body []byte) error {
 	if err := in.Done(); err != nil {
 		return err
 	}
-	if !r.InSprint { // otherwise the leader does not know the attempt
+	if !r.OnFastPath { // otherwise the leader does not know the attempt
 		r.base.Agent.Progress(progress)
 	}
 	return nil

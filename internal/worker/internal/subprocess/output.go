@@ -32,7 +32,7 @@ type OutputFunc func(stderr bool, offset int64, data []byte)
 
 // OutputOf returns the function that sends the output of an attempt through its agent.
 func OutputOf(g *agent.Agent, a *attempts.Attempt) OutputFunc {
-	if a.InSprint { // the leader does not know it
+	if a.OnFastPath { // the leader does not know it
 		return func(bool, int64, []byte) {}
 	}
 	return func(stderr bool, at int64, data []byte) {

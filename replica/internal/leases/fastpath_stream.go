@@ -9,8 +9,8 @@ import (
 )
 
 // batchLink is a Link that encodes batches itself, so that large ones do not hold up the Roster.
-// Later instructions may pass a batch that runs a superstep, but not the end of a sprint. Nobody
-// changes a batch.
+// Later instructions may pass a batch that runs a superstep, but not the end of a fast-path run.
+// Nobody changes a batch.
 type batchLink interface{ PushBatch(*superstep.Batch) }
 
 func (x *Session) sendBatch(b *superstep.Batch) {
@@ -23,10 +23,11 @@ func (x *Session) sendBatch(b *superstep.Batch) {
 	}
 }
 
-// repeatBatches sends a new session the batches whose answers are missing, and ends their sprints. The
-// earlier stream may have swallowed the batch or the answer. The worker makes no call twice.
+// repeatBatches sends a new session the batches whose answers are missing, and ends their fast-path
+// runs. The earlier stream may have swallowed the batch or the answer. The worker makes no call
+// twice.
 func (x *Session) repeatBatches(now time.Time) {
-	for _, p := range x.sprints.all() {
+	for _, p := range x.fastPaths.all() {
 		h := p.byWorker[x.worker]
 		if h == nil || h.incarnation != x.incarnation || !h.isAwaited {
 			continue
@@ -40,16 +41,16 @@ func (x *Session) repeatBatches(now time.Time) {
 	}
 }
 
-// tellEnd tells a worker that a sprint has ended. It does so once on each stream, before the first
-// task that reports the sprint. The last superstep comes from the state, so a new leader can tell
-// it too, and no worker hears of an end that the log lacks.
+// tellEnd tells a worker that a fast-path run has ended. It does so once on each stream, before the
+// first task that reports the fast-path run. The last superstep comes from the state, so a new
+// leader can tell it too, and no worker hears of an end that the log lacks.
 func (x *Session) tellEnd(d record.Draft, round uint64) {
-	p := x.sprints.find(d.ReportsSprint)
-	p.Number, p.stage = d.ReportsSprint, ended
+	p := x.fastPaths.find(d.ReportsFastPath)
+	p.Number, p.stage = d.ReportsFastPath, ended
 	if p.toldEnd[x] {
 		return
 	}
 	p.toldEnd[x] = true
-	last := superstep.Place{Sprint: d.ReportsSprint, Round: round, Superstep: d.LastSuperstep}
+	last := superstep.Place{FastPath: d.ReportsFastPath, Round: round, Superstep: d.LastSuperstep}
 	x.sendBatch(&superstep.Batch{Place: last, Order: superstep.End, Unheard: d.Unheard})
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // The journal of a loop wants the output of each call exactly once. So each call with text has a
-// note. Usually the answer of the superstep brings it. If the leader has ended the sprint without
-// that answer, the reporting task does.
+// note. Usually the answer of the superstep brings it. If the leader has ended the fast-path run
+// without that answer, the reporting task does.
 
 const (
 	// maxNoteBytes limits the notes of one member in one superstep. A journal keeps no more output

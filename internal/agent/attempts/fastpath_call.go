@@ -21,15 +21,16 @@ type patterns struct {
 	part, message         *api.Assign
 	partWork, messageWork *api.Work
 
-	// In sprint 2c, the member at position 3 has the part "loop/r7-3-2c" in round 7, and its first letter
-	// is "loop/m2c-3-1". No other task has these IDs, so the IDs of their subtasks are free too.
+	// In fast-path run 2c, the member at position 3 has the part "loop/r7-3-2c" in round 7, and its
+	// first letter is "loop/m2c-3-1". No other task has these IDs, so the IDs of their subtasks are
+	// free too.
 	loop                     string // with the slash
 	afterRound, beforeLetter string
-	numbered                 uint64             // letters that earlier calls have delivered in the sprint
+	numbered                 uint64             // letters that earlier calls have delivered in the fast-path run
 	furtherTask              func(i int) string // for Attempt.FurtherTask
 }
 
-// patternsOf takes over the assignment of a task that has opened a sprint.
+// patternsOf takes over the assignment of a task that has opened a fast-path run.
 func patternsOf(in *api.Assign, work *api.Work) patterns {
 	place := in.Step
 	in.Work, in.Load, in.Order, in.HasCheckpoint, in.OtherCode = nil, nil, 0, false, ""
@@ -41,9 +42,9 @@ func patternsOf(in *api.Assign, work *api.Work) patterns {
 		attached.Input, attached.PlainInput = nil, nil
 	}
 	loop, _, _ := strings.Cut(in.Task, "/")
-	sprint, position := strconv.FormatUint(place.OpensSprint, 36), strconv.Itoa(int(place.Position))
+	fastPath, position := strconv.FormatUint(place.OpensSprint, 36), strconv.Itoa(int(place.Position))
 	p := patterns{part: in, message: message, partWork: work, loop: loop + "/"}
-	p.afterRound, p.beforeLetter = "-"+position+"-"+sprint, p.loop+"m"+sprint+"-"+position+"-"
+	p.afterRound, p.beforeLetter = "-"+position+"-"+fastPath, p.loop+"m"+fastPath+"-"+position+"-"
 	p.messageWork = &api.Work{IsMessage: true, Args: work.Args, FileAttributes: work.FileAttributes, DefaultEngine: work.DefaultEngine}
 	p.messageWork.KeepFiles, p.messageWork.KeepFailedFiles = work.KeepFiles, work.KeepFailedFiles
 	p.messageWork.Leftovers = work.Leftovers
@@ -64,8 +65,8 @@ func (p *patterns) letterID(index int) string {
 
 // queueCall lets the part of a member, or its next letters, wait for a slot.
 func (t *Tracker) queueCall(m *member) {
-	at, ns := m.sprint.at, m.ns
-	a := &Attempt{Namespace: ns, InSprint: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
+	at, ns := m.fastPath.at, m.ns
+	a := &Attempt{Namespace: ns, OnFastPath: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
 	a.mayRemove = m.part.Step.FallsBack
 	a.Number, a.stretch, a.draft = 1, ns.draft.stretch, ns.draft.tasks
 	if at.Superstep == 0 {
@@ -82,38 +83,38 @@ func (t *Tracker) queueCall(m *member) {
 	}
 	a.Assign.Task = a.Task
 	m.call = a
-	t.sprints.calls++
+	t.fastPaths.calls++
 	ns.insert(a)
 	t.enqueue(ns)
 }
 
 // takeCall separates a member from its call, whose removal is then no loss.
-func (l *sprints) takeCall(m *member) {
+func (l *fastPaths) takeCall(m *member) {
 	m.call = nil
 	l.calls--
 }
 
-// IsLetter reports whether the attempt delivers letters of a sprint.
+// IsLetter reports whether the attempt delivers letters of a fast-path run.
 func (a *Attempt) IsLetter() bool { return a.FurtherTask != nil }
 
 // callerOf returns the member whose present call an attempt is, or nil.
 func callerOf(a *Attempt) *member {
-	if !a.InSprint || a.Namespace.sprinter == nil || a.Namespace.sprinter.call != a {
+	if !a.OnFastPath || a.Namespace.fastPathLeader == nil || a.Namespace.fastPathLeader.call != a {
 		return nil
 	}
-	return a.Namespace.sprinter
+	return a.Namespace.fastPathLeader
 }
 
 // removeCall follows the removal of a call that has no result.
 func (t *Tracker) removeCall(a *Attempt) {
 	if m := callerOf(a); m != nil {
-		t.sprints.takeCall(m)
+		t.fastPaths.takeCall(m)
 		t.loseMember(m, "the worker has given up a call of the sprint")
 	}
 }
 
-// all yields the calls of all sprints.
-func (l *sprints) all() iter.Seq[*Attempt] {
+// all yields the calls of all fast-path runs.
+func (l *fastPaths) all() iter.Seq[*Attempt] {
 	return func(yield func(*Attempt) bool) {
 		for _, s := range l.byNumber {
 			for _, m := range s.members {
@@ -128,9 +129,9 @@ func (l *sprints) all() iter.Seq[*Attempt] {
 // finishCall is Finish for a running call. The draft has its changes.
 func (t *Tracker) finishCall(a *Attempt, r Report) {
 	ns := a.Namespace
-	m := ns.sprinter
-	s := m.sprint
-	t.sprints.takeCall(m)
+	m := ns.fastPathLeader
+	s := m.fastPath
+	t.fastPaths.takeCall(m)
 	a.State, ns.running = Removed, nil
 	t.updateMemory(ns)
 	if r.Files == nil && r.Release != nil { // the next calls may wait for this memory
@@ -158,7 +159,7 @@ func (t *Tracker) finishCall(a *Attempt, r Report) {
 
 // record adds the result of a call to what its member has done.
 func (m *member) record(a *Attempt, r Report) {
-	s := m.sprint
+	s := m.fastPath
 	isPart := s.at.Superstep == 0
 	m.usage.Cpu += r.Usage.GetCpu()
 	m.usage.PeakMemory = max(m.usage.PeakMemory, r.Usage.GetPeakMemory())
@@ -195,8 +196,9 @@ func (m *member) record(a *Attempt, r Report) {
 	}
 }
 
-// followRemovals follows the success of a letter. A removal cancels the messages that its namespace has sent to
-// itself, also those that wait in the inbox. The report of a sprint cannot tell the later ones apart.
+// followRemovals follows the success of a letter. A removal cancels the messages that its namespace
+// has sent to itself, also those that wait in the inbox. The report of a fast-path run cannot tell
+// the later ones apart.
 func (m *member) followRemovals(c *api.Complete) {
 	isOwn := func(x *api.Submit) bool { return x.Namespace == m.ns.Name }
 	switch {

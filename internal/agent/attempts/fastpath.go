@@ -9,34 +9,34 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// In a sprint, the rounds of a stretch run without tasks (see package superstep). The tracker then
-// creates the attempts itself, and these are called calls. They take slots, processes and drafts
-// like all other attempts, but the leader never hears of them. Their reports stay here.
+// On the fast path, the rounds of a stretch run without tasks (see package superstep). The tracker
+// then creates the attempts itself, and these are called calls. They take slots, processes and
+// drafts like all other attempts, but the leader never hears of them. Their reports stay here.
 //
 // A draft counts its tasks, so that the leader can detect outdated variables. It does not count
-// calls, because the leader does not know them. Instead, the task that reports a sprint must
+// calls, because the leader does not know them. Instead, the task that reports a fast-path run must
 // directly follow the task that has opened it. Any task between them loses the draft, and so does a
 // missing or repeated superstep.
 //
-//	sprint.go            joining, leaving and losing a sprint
-//	sprint_superstep.go  the leader's batches, and the answers
-//	sprintcall.go        the calls of a member
-//	sprintletter.go      which messages can pass outside the log
-//	sprintflood.go       the limits on the letters of a superstep
-//	sprintfiles.go       the files of letters
-//	sprintnote.go        output and values for the journal
-//	sprintreport.go      the task that brings the last round back into the log
+//	fastpath.go            joining, leaving and losing a fast-path run
+//	fastpath_superstep.go  the leader's batches, and the answers
+//	fastpath_call.go       the calls of a member
+//	fastpath_letter.go     which messages can pass outside the log
+//	fastpath_flood.go      the limits on the letters of a superstep
+//	fastpath_files.go      the files of letters
+//	fastpath_note.go       output and values for the journal
+//	fastpath_report.go     the task that brings the last round back into the log
 
-// sprints is the part of a Tracker that runs sprints.
-type sprints struct {
-	byNumber map[uint64]*sprint
+// fastPaths is the part of a Tracker that runs the fast path.
+type fastPaths struct {
+	byNumber map[uint64]*fastPath
 	calls    int              // waiting and running ones; Tracker.attempts lacks them
 	stream   uint64           // counts the streams
 	pieces   superstep.Joiner // of the present stream
 }
 
-// sprint is the share of this worker in a sprint. It exists for as long as it has a member.
-type sprint struct {
+// fastPath is the share of this worker on the fast path. It exists for as long as it has a member.
+type fastPath struct {
 	number  uint64
 	members []*member // from the first superstep on, in the order of their positions
 
@@ -67,11 +67,11 @@ type sprint struct {
 }
 
 // hasBegun reports whether a call may have changed a draft.
-func (s *sprint) hasBegun() bool { return s.byPosition != nil }
+func (s *fastPath) hasBegun() bool { return s.byPosition != nil }
 
-// member is a namespace in a sprint.
+// member is a namespace on the fast path.
 type member struct {
-	sprint   *sprint
+	fastPath *fastPath
 	ns       *CachedNamespace
 	position int
 	patterns
@@ -94,8 +94,9 @@ type member struct {
 	notes   notes
 }
 
-// openingWait is the extra time for which a task that opens a sprint waits for a slot. The scheduler has put the
-// member beside its neighbours. If the worker returned the task, the member could run elsewhere for the whole stretch.
+// openingWait is the extra time for which a task that opens a fast-path run waits for a slot. The
+// scheduler has put the member beside its neighbours. If the worker returned the task, the member
+// could run elsewhere for the whole stretch.
 const openingWait = 5 * time.Second
 
 // openingTime returns openingWait if such a task is next in the namespace, and otherwise 0.
@@ -106,21 +107,21 @@ func (ns *CachedNamespace) openingTime() time.Duration {
 	return 0
 }
 
-// openSprint ends a task that opens a sprint, and makes its namespace a member.
-func (t *Tracker) openSprint(a *Attempt) {
+// openFastPath ends a task that opens a fast-path run, and makes its namespace a member.
+func (t *Tracker) openFastPath(a *Attempt) {
 	in, work, ns := a.Assign, a.Work, a.Namespace
 	t.endUnrun(a, a.reportWithoutCode())
-	s := t.sprints.byNumber[a.opens]
+	s := t.fastPaths.byNumber[a.opens]
 	if s == nil {
-		s = &sprint{number: a.opens}
-		t.sprints.byNumber[s.number] = s
+		s = &fastPath{number: a.opens}
+		t.fastPaths.byNumber[s.number] = s
 	}
 	if s.hasBegun() {
 		ns.loseDraft("the namespace has joined a sprint after its first wave")
 		return
 	}
-	ns.sprinter = &member{sprint: s, ns: ns, position: int(in.Step.Position), patterns: patternsOf(in, work)}
-	s.members = append(s.members, ns.sprinter)
+	ns.fastPathLeader = &member{fastPath: s, ns: ns, position: int(in.Step.Position), patterns: patternsOf(in, work)}
+	s.members = append(s.members, ns.fastPathLeader)
 }
 
 // reportWithoutCode returns the success of an attempt that leaves its draft as it is.
@@ -137,15 +138,15 @@ func (a *Attempt) keepKeeper(r *Report) {
 }
 
 // gather finds the members that the first batch names, and reports whether all are here.
-func (t *Tracker) gather(s *sprint, b *superstep.Batch) bool {
+func (t *Tracker) gather(s *fastPath, b *superstep.Batch) bool {
 	place := s.members[0].part.Step
 	named, byPosition := make([]*member, 0, len(s.members)), make([]*member, len(place.Group))
 	for _, name := range b.Members {
 		ns := t.namespaces[name]
-		if ns == nil || ns.sprinter == nil || ns.sprinter.sprint != s {
+		if ns == nil || ns.fastPathLeader == nil || ns.fastPathLeader.fastPath != s {
 			return false
 		}
-		m := ns.sprinter
+		m := ns.fastPathLeader
 		isInGroup := uint(m.position) < uint(len(place.Group)) && place.Group[m.position] == name
 		hasSamePlace := len(m.part.Step.Group) == len(place.Group) && m.part.Step.Round == b.Round
 		if !isInGroup || !hasSamePlace || byPosition[m.position] != nil {
@@ -169,32 +170,33 @@ func (t *Tracker) gather(s *sprint, b *superstep.Batch) bool {
 	return true
 }
 
-// meetSprint takes a member out of its sprint, because an ordinary task is about to run in its namespace.
-func (t *Tracker) meetSprint(m *member) {
-	if m.sprint.hasBegun() {
+// meetFastPath takes a member out of its fast-path run, because an ordinary task is about to run in
+// its namespace.
+func (t *Tracker) meetFastPath(m *member) {
+	if m.fastPath.hasBegun() {
 		t.loseMember(m, "a task has come before the report of a sprint")
 		return
 	}
-	t.leaveSprint(m) // the loop has done without the sprint
+	t.leaveFastPath(m) // the loop has done without the fast-path run
 }
 
 // loseMember gives up the draft of a member. While supersteps run, the other members depend on its
 // letters.
 func (t *Tracker) loseMember(m *member, cause string) {
-	if s := m.sprint; s.hasBegun() && !s.ended {
-		t.loseSprint(s, cause)
+	if s := m.fastPath; s.hasBegun() && !s.ended {
+		t.loseFastPath(s, cause)
 		return
 	}
 	t.dropMember(m, cause)
 }
 
-// loseSprint gives up all drafts of a sprint, and tells the leader.
-func (t *Tracker) loseSprint(s *sprint, cause string) {
-	t.dropSprint(s, cause)
-	t.answer(s, &superstep.Answer{Place: superstep.Place{Sprint: s.number}, Lost: cause})
+// loseFastPath gives up all drafts of a fast-path run, and tells the leader.
+func (t *Tracker) loseFastPath(s *fastPath, cause string) {
+	t.dropFastPath(s, cause)
+	t.answer(s, &superstep.Answer{Place: superstep.Place{FastPath: s.number}, Lost: cause})
 }
 
-func (t *Tracker) dropSprint(s *sprint, cause string) {
+func (t *Tracker) dropFastPath(s *fastPath, cause string) {
 	for len(s.members) > 0 {
 		t.dropMember(s.members[len(s.members)-1], cause)
 	}
@@ -204,23 +206,23 @@ func (t *Tracker) dropSprint(s *sprint, cause string) {
 func (t *Tracker) dropMember(m *member, cause string) {
 	m.ns.loseDraft(cause)
 	t.updateMemory(m.ns)
-	t.leaveSprint(m)
+	t.leaveFastPath(m)
 	if a := m.call; a != nil {
-		t.sprints.takeCall(m)
+		t.fastPaths.takeCall(m)
 		t.discard(a)
 		t.remove(a)
 	}
 }
 
-// leaveSprint makes a member an ordinary draft again.
-func (t *Tracker) leaveSprint(m *member) {
-	s := m.sprint
-	m.ns.sprinter = nil
+// leaveFastPath makes a member an ordinary draft again.
+func (t *Tracker) leaveFastPath(m *member) {
+	s := m.fastPath
+	m.ns.fastPathLeader = nil
 	m.report.release()
 	releaseAll(m.files)
 	i := slices.Index(s.members, m)
 	s.members = slices.Delete(s.members, i, i+1)
 	if len(s.members) == 0 {
-		delete(t.sprints.byNumber, s.number)
+		delete(t.fastPaths.byNumber, s.number)
 	}
 }

@@ -27,15 +27,16 @@ type callRun struct {
 func (x *callRun) Cancel()  { x.isCancelled = true }
 func (x *callRun) Discard() { x.isDiscarded = true }
 
-// sprinting returns a worker with c0 and c1 of three members, whose parts of round 5 wait for a slot.
-func sprinting(t *testing.T) *sprintWorker {
-	w := newSprintWorker(t, 3, 0, 1)
+// onFastPath returns a worker with c0 and c1 of three members, whose parts of round 5 wait for a
+// slot.
+func onFastPath(t *testing.T) *fastPathWorker {
+	w := newFastPathWorker(t, 3, 0, 1)
 	w.open(5)
 	w.tell(w.firstBatch(5))
 	return w
 }
 
-func (w *sprintWorker) startCall() *callRun {
+func (w *fastPathWorker) startCall() *callRun {
 	w.t.Helper()
 	x := &callRun{Attempt: w.Next()}
 	if x.Attempt == nil {
@@ -46,7 +47,7 @@ func (w *sprintWorker) startCall() *callRun {
 }
 
 // endCall ends a call with a success, which edit can change. It can be nil.
-func (w *sprintWorker) endCall(x *callRun, edit func(*Report)) {
+func (w *fastPathWorker) endCall(x *callRun, edit func(*Report)) {
 	r := successOf(x.Attempt)
 	r.Outcome = &api.Outcome{}
 	if edit != nil {
@@ -56,7 +57,7 @@ func (w *sprintWorker) endCall(x *callRun, edit func(*Report)) {
 }
 
 // runParts lets both parts succeed, and returns the answer. edit changes the report of c0.
-func (w *sprintWorker) runParts(edit func(*Report)) *superstep.Answer {
+func (w *fastPathWorker) runParts(edit func(*Report)) *superstep.Answer {
 	w.t.Helper()
 	w.endCall(w.startCall(), edit)
 	w.endCall(w.startCall(), nil)
@@ -73,20 +74,20 @@ func letterTo(to int, call string) superstep.Letter {
 	return superstep.Letter{From: 2, To: to, Call: call}
 }
 
-// wantLost checks that no member can report the sprint, and that nothing is left of it.
-func (w *sprintWorker) wantLost(round uint64) {
+// wantLost checks that no member can report the fast-path run, and that nothing is left of it.
+func (w *fastPathWorker) wantLost(round uint64) {
 	w.t.Helper()
 	for _, position := range w.members {
 		if c := w.reportOf(position, round); c.Ending != api.Ending_DRAFT_LOST {
 			w.t.Errorf("position %d reports %v", position, c)
 		}
 	}
-	if w.Len() > 0 || len(w.sprints.byNumber) > 0 || w.HasDrafts() {
-		w.t.Errorf("the worker keeps %d attempts and %d sprints", w.Len(), len(w.sprints.byNumber))
+	if w.Len() > 0 || len(w.fastPaths.byNumber) > 0 || w.HasDrafts() {
+		w.t.Errorf("the worker keeps %d attempts and %d sprints", w.Len(), len(w.fastPaths.byNumber))
 	}
 }
 
-func TestSuperstepsOutOfTurnLoseTheSprint(t *testing.T) {
+func TestSuperstepsOutOfTurnLoseTheFastPath(t *testing.T) {
 	toNeighbour := sending(messageTo("c1"))
 	withFiles := func(r *Report) { r.Files = io.NewSectionReader(strings.NewReader("x"), 0, 1) }
 	for name, c := range map[string]struct {
@@ -111,12 +112,12 @@ func TestSuperstepsOutOfTurnLoseTheSprint(t *testing.T) {
 		"an own sender":           {round: 5, number: 1, letters: []superstep.Letter{{From: 1}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := sprinting(t)
+			w := onFastPath(t)
 			w.runParts(c.edit)
 			b := w.batch(superstep.Run, c.round, c.number, c.letters...)
 			b.Members = c.members
 			w.tell(b)
-			if a := w.takeAnswer(); a.Lost == "" || a.Sprint != w.sprint {
+			if a := w.takeAnswer(); a.Lost == "" || a.FastPath != w.fastPath {
 				t.Errorf("the answer is %+v", a)
 			}
 			w.end(c.round, c.number, true)
@@ -125,7 +126,7 @@ func TestSuperstepsOutOfTurnLoseTheSprint(t *testing.T) {
 	}
 }
 
-func TestWrongFirstBatchesLoseTheSprint(t *testing.T) {
+func TestWrongFirstBatchesLoseTheFastPath(t *testing.T) {
 	for name, edit := range map[string]func(*superstep.Batch){
 		"no members":     func(b *superstep.Batch) { b.Members = nil },
 		"a stranger":     func(b *superstep.Batch) { b.Members = []string{"c0", "c2"} },
@@ -134,7 +135,7 @@ func TestWrongFirstBatchesLoseTheSprint(t *testing.T) {
 		"no parts":       func(b *superstep.Batch) { b.Superstep++ },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newSprintWorker(t, 3, 0, 1)
+			w := newFastPathWorker(t, 3, 0, 1)
 			w.open(5)
 			b := w.firstBatch(5)
 			edit(b)
@@ -147,8 +148,8 @@ func TestWrongFirstBatchesLoseTheSprint(t *testing.T) {
 	}
 }
 
-func TestMemberThatHasMovedLeavesTheSprint(t *testing.T) {
-	w := newSprintWorker(t, 3, 0, 1)
+func TestMemberThatHasMovedLeavesTheFastPath(t *testing.T) {
+	w := newFastPathWorker(t, 3, 0, 1)
 	w.open(5)
 	w.members = []int{1}
 	w.tell(w.firstBatch(5))
@@ -158,7 +159,7 @@ func TestMemberThatHasMovedLeavesTheSprint(t *testing.T) {
 	}
 }
 
-func TestWrongEndsLoseTheSprint(t *testing.T) {
+func TestWrongEndsLoseTheFastPath(t *testing.T) {
 	for name, c := range map[string]struct {
 		edit          func(*Report)
 		round, number uint64
@@ -172,7 +173,7 @@ func TestWrongEndsLoseTheSprint(t *testing.T) {
 		"a subtask skipped":       {edit: sending(messageTo("other")), round: 5, number: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := sprinting(t)
+			w := onFastPath(t)
 			w.runParts(c.edit)
 			w.end(c.round, c.number, c.unheard)
 			w.wantLost(5)
@@ -180,11 +181,11 @@ func TestWrongEndsLoseTheSprint(t *testing.T) {
 	}
 }
 
-func TestTasksBeforeTheEndLoseTheSprint(t *testing.T) {
+func TestTasksBeforeTheEndLoseTheFastPath(t *testing.T) {
 	for name, place := range map[string]*api.StepPlace{"a report": {Round: 5, ReportsSprint: 41}, "a store": {Stores: true},
 		"a message": {Round: 5}, "another sprint": {Round: 6, OpensSprint: 50}} {
 		t.Run(name, func(t *testing.T) {
-			w := sprinting(t)
+			w := onFastPath(t)
 			w.runParts(nil)
 			task := w.assignTo(0, place, &api.Work{})
 			w.wantNoCall()
@@ -197,35 +198,35 @@ func TestTasksBeforeTheEndLoseTheSprint(t *testing.T) {
 }
 
 func TestReportOfAnotherRoundIsALoss(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.runParts(nil)
 	w.end(5, 0, false)
 	w.wantLost(6)
 }
 
-func TestReportOfAnotherSprintIsALoss(t *testing.T) {
-	w := sprinting(t)
+func TestReportOfAnotherFastPathIsALoss(t *testing.T) {
+	w := onFastPath(t)
 	w.runParts(nil)
 	w.end(5, 0, false)
-	w.sprint++
+	w.fastPath++
 	w.wantLost(5)
 }
 
 func TestRunningSuperstepAcceptsNoSuccessor(t *testing.T) {
 	for name, b := range map[string]*superstep.Batch{
-		"the next wave":      {Place: superstep.Place{Sprint: 41, Round: 5, Superstep: 1}},
-		"an answer as heard": {Place: superstep.Place{Sprint: 41, Round: 5}, Order: superstep.End},
+		"the next wave":      {Place: superstep.Place{FastPath: 41, Round: 5, Superstep: 1}},
+		"an answer as heard": {Place: superstep.Place{FastPath: 41, Round: 5}, Order: superstep.End},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := sprinting(t)
+			w := onFastPath(t)
 			w.tell(b)
 			w.wantLost(5)
 		})
 	}
 }
 
-func TestEndedSprintRunsNoSuperstep(t *testing.T) {
-	w := sprinting(t)
+func TestEndedFastPathRunsNoSuperstep(t *testing.T) {
+	w := onFastPath(t)
 	w.end(5, 0, true)
 	w.endCall(w.startCall(), nil)
 	w.endCall(w.startCall(), nil)
@@ -239,9 +240,9 @@ func TestEndedSprintRunsNoSuperstep(t *testing.T) {
 	}
 }
 
-func TestMembersBelongToOneSprintAndPosition(t *testing.T) {
+func TestMembersBelongToOneFastPathAndPosition(t *testing.T) {
 	for name, place := range map[string]*api.StepPlace{"another sprint": {OpensSprint: 50, Position: 2}, "another position": {OpensSprint: 41, Position: 1}} {
-		w := newSprintWorker(t, 3, 0)
+		w := newFastPathWorker(t, 3, 0)
 		w.open(5)
 		place.Round, place.Stretch, place.Group = 5, 7, w.group
 		w.assigned["loop/o"] = true
@@ -256,9 +257,9 @@ func TestMembersBelongToOneSprintAndPosition(t *testing.T) {
 }
 
 func TestNoMemberJoinsAfterTheFirstSuperstep(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.runParts(nil)
-	w.assignTo(2, &api.StepPlace{Round: 5, OpensSprint: w.sprint}, &api.Work{})
+	w.assignTo(2, &api.StepPlace{Round: 5, OpensSprint: w.fastPath}, &api.Work{})
 	w.wantNoCall()
 	if w.namespaces["c2"].hasUnreportedRounds() {
 		t.Error("the namespace has joined")
@@ -275,7 +276,7 @@ func TestOtherEffectsEndTheSuperstep(t *testing.T) {
 		"a request": {func(r *Report) { r.Replies = []string{"x"} }, superstep.OtherSubtask},
 		"a misfit":  {func(r *Report) { r.Misfits = []*api.Misfit{{}} }, superstep.OtherSubtask},
 	} {
-		w := sprinting(t)
+		w := onFastPath(t)
 		w.runParts(nil)
 		w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f")))
 		w.endCall(w.startCall(), c.edit)
@@ -291,7 +292,7 @@ func TestOtherEffectsEndTheSuperstep(t *testing.T) {
 
 // The budget for responses could otherwise be full of parts, and no letter would ever end.
 func TestPartKeepsNoBudget(t *testing.T) {
-	w, releases := sprinting(t), 0
+	w, releases := onFastPath(t), 0
 	if w.Len() != 2 || w.Count(Waiting) != 2 {
 		t.Errorf("the worker counts %d calls, of which %d wait", w.Len(), w.Count(Waiting))
 	}
@@ -305,7 +306,7 @@ func TestPartKeepsNoBudget(t *testing.T) {
 }
 
 func TestDrainWaitsForAnUnreportedFailure(t *testing.T) {
-	w := newSprintWorker(t, 1, 0)
+	w := newFastPathWorker(t, 1, 0)
 	w.open(5)
 	w.tell(w.firstBatch(5))
 	w.endCall(w.startCall(), failing)
@@ -314,8 +315,8 @@ func TestDrainWaitsForAnUnreportedFailure(t *testing.T) {
 	}
 }
 
-func TestLoopCanDoWithoutAnOpenedSprint(t *testing.T) {
-	w := newSprintWorker(t, 1, 0)
+func TestLoopCanDoWithoutAnOpenedFastPath(t *testing.T) {
+	w := newFastPathWorker(t, 1, 0)
 	w.open(5)
 	task := w.assignTo(0, &api.StepPlace{Round: 5}, &api.Work{})
 	w.endCall(w.startCall(), nil)
@@ -331,22 +332,22 @@ func TestLoopCanDoWithoutAnOpenedSprint(t *testing.T) {
 func TestInvalidBatchesEndTheStream(t *testing.T) {
 	for name, i := range map[string]*api.Instruction{"empty": pieceOf(nil, 0), "nonsense": pieceOf([]byte("nonsense"), 0),
 		"too large": pieceOf([]byte("x"), superstep.MaxBytes), "nil": {Do: &api.Instruction_Piece{}}} {
-		if sprinting(t).Handle(i, time.Time{}) {
+		if onFastPath(t).Handle(i, time.Time{}) {
 			t.Errorf("%s: the stream goes on", name)
 		}
 	}
 }
 
-func TestInterruptionsLoseTheSprint(t *testing.T) {
-	for name, interrupt := range map[string]func(*sprintWorker, *callRun){
-		"a returned call":     func(w *sprintWorker, x *callRun) { w.Tracker.Return(x.Attempt) },
-		"a declined call":     func(w *sprintWorker, _ *callRun) { w.Decline(w.Next()) },
-		"a lost leader":       func(w *sprintWorker, _ *callRun) { w.ReturnWaiting(time.Time{}) },
-		"the end of a drain":  func(w *sprintWorker, _ *callRun) { w.ReturnUnfinished(func(*Attempt) bool { return true }) },
-		"the end of a worker": func(w *sprintWorker, _ *callRun) { w.DiscardRunning() },
+func TestInterruptionsLoseTheFastPath(t *testing.T) {
+	for name, interrupt := range map[string]func(*fastPathWorker, *callRun){
+		"a returned call":     func(w *fastPathWorker, x *callRun) { w.Tracker.Return(x.Attempt) },
+		"a declined call":     func(w *fastPathWorker, _ *callRun) { w.Decline(w.Next()) },
+		"a lost leader":       func(w *fastPathWorker, _ *callRun) { w.ReturnWaiting(time.Time{}) },
+		"the end of a drain":  func(w *fastPathWorker, _ *callRun) { w.ReturnUnfinished(func(*Attempt) bool { return true }) },
+		"the end of a worker": func(w *fastPathWorker, _ *callRun) { w.DiscardRunning() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := sprinting(t)
+			w := onFastPath(t)
 			x := w.startCall()
 			interrupt(w, x)
 			if a := w.takeAnswer(); a.Lost == "" || x.State != Removed || w.Returned > 0 {
@@ -358,13 +359,13 @@ func TestInterruptionsLoseTheSprint(t *testing.T) {
 	}
 }
 
-func TestDroppedStretchEndsItsSprint(t *testing.T) {
-	for name, drop := range map[string]func(*sprintWorker){
-		"abandoned": func(w *sprintWorker) { w.tell(w.batch(superstep.Abandon, 0, 0)) },
-		"forgotten": func(w *sprintWorker) { w.handle(&api.Instruction{Do: &api.Instruction_Forget{Forget: "c0"}}) },
+func TestDroppedStretchEndsItsFastPath(t *testing.T) {
+	for name, drop := range map[string]func(*fastPathWorker){
+		"abandoned": func(w *fastPathWorker) { w.tell(w.batch(superstep.Abandon, 0, 0)) },
+		"forgotten": func(w *fastPathWorker) { w.handle(&api.Instruction{Do: &api.Instruction_Forget{Forget: "c0"}}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := sprinting(t)
+			w := onFastPath(t)
 			isReleased := false
 			w.endCall(w.startCall(), func(r *Report) {
 				r.Files, r.Release = io.NewSectionReader(strings.NewReader("x"), 0, 1), func() { isReleased = true }
@@ -372,7 +373,7 @@ func TestDroppedStretchEndsItsSprint(t *testing.T) {
 			x := w.startCall()
 			drop(w)
 			w.endCall(x, nil)
-			if !x.isDiscarded || !isReleased || w.Len() > 0 || len(w.sprints.byNumber) > 0 || w.HasDrafts() {
+			if !x.isDiscarded || !isReleased || w.Len() > 0 || len(w.fastPaths.byNumber) > 0 || w.HasDrafts() {
 				t.Errorf("discarded: %t, released: %t, attempts: %d", x.isDiscarded, isReleased, w.Len())
 			}
 		})
@@ -381,7 +382,7 @@ func TestDroppedStretchEndsItsSprint(t *testing.T) {
 
 // A failure loses the draft. If that reached the leader first, the loop would repeat its rounds in silence.
 func TestFailureWaitsForItsReport(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.runParts(nil)
 	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "first"), letterTo(0, "second"), letterTo(0, "third")))
 	x := w.startCall()
@@ -401,14 +402,14 @@ func TestFailureWaitsForItsReport(t *testing.T) {
 }
 
 func TestUnreportedFailureIsAnIdleDraft(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.runParts(failing)
 	names := w.TakeIdleDrafts(time.Time{}.Add(idleDraftTime))
 	for _, name := range names {
 		w.handle(&api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: name}})
 	}
-	if len(names) != 2 || w.HasDrafts() || len(w.sprints.byNumber) > 0 {
-		t.Errorf("the worker asks about %v, and keeps %d sprints", names, len(w.sprints.byNumber))
+	if len(names) != 2 || w.HasDrafts() || len(w.fastPaths.byNumber) > 0 {
+		t.Errorf("the worker asks about %v, and keeps %d sprints", names, len(w.fastPaths.byNumber))
 	}
 }
 
@@ -417,7 +418,7 @@ func stopOf(task string) *api.Instruction {
 }
 
 func TestReportingTaskStandsInForItsCall(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	long := w.startCall()
 	w.end(5, 0, true)
 	first, second := w.assignReport(0, 5), w.assignReport(1, 5)
@@ -442,21 +443,21 @@ func TestReportingTaskStandsInForItsCall(t *testing.T) {
 }
 
 func TestCancellationEndsTheInbox(t *testing.T) {
-	for name, cancel := range map[string]func(*sprintWorker, *api.Instruction){
-		"before the call": func(w *sprintWorker, stop *api.Instruction) { w.handle(stop) },
-		"too late for the call": func(w *sprintWorker, stop *api.Instruction) {
+	for name, cancel := range map[string]func(*fastPathWorker, *api.Instruction){
+		"before the call": func(w *fastPathWorker, stop *api.Instruction) { w.handle(stop) },
+		"too late for the call": func(w *fastPathWorker, stop *api.Instruction) {
 			x := w.startCall()
 			w.handle(stop)
 			w.endCall(x, nil)
 		},
-		"while its keeper encodes": func(w *sprintWorker, stop *api.Instruction) {
+		"while its keeper encodes": func(w *fastPathWorker, stop *api.Instruction) {
 			x := w.startCall()
 			w.handle(stop)
 			w.Encoded(x.Attempt, nil, ItemDelta{}, time.Time{})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := sprinting(t)
+			w := onFastPath(t)
 			w.runParts(nil)
 			w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f")))
 			w.end(5, 1, true)
@@ -474,7 +475,7 @@ func TestCancellationEndsTheInbox(t *testing.T) {
 }
 
 func TestNewStreamGetsNoAnswerToAnOldBatch(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	x := w.startCall()
 	w.reconnect()
 	w.endCall(x, nil)
@@ -485,7 +486,7 @@ func TestNewStreamGetsNoAnswerToAnOldBatch(t *testing.T) {
 }
 
 func TestReportHasTheLastPart(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	files, value := io.NewSectionReader(strings.NewReader("x"), 0, 1), bytes.Repeat([]byte("1"), 500)
 	a := w.runParts(func(r *Report) {
 		r.Files, r.Outcome.Value, r.Usage = files, value, &api.Usage{Cpu: 2, PeakMemory: 9}
@@ -521,7 +522,7 @@ func TestReportHasTheLastPart(t *testing.T) {
 
 func TestSuperstepKeepsItsNewestOutput(t *testing.T) {
 	const size = maxNoteBytes/5 - 100
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.runParts(nil)
 	b := w.batch(superstep.Run, 5, 1, slices.Repeat([]superstep.Letter{letterTo(0, "f")}, 7)...)
 	b.Room = 2 * maxNoteBytes
@@ -553,7 +554,7 @@ func TestAnswerKeepsToItsRoom(t *testing.T) {
 			r.Submits, r.Outcome.Stdout = []*api.Submit{messageTo("c2", large)}, large
 		}, superstep.FullSuperstep},
 	} {
-		a := sprinting(t).runParts(c.edit)
+		a := onFastPath(t).runParts(c.edit)
 		carriesTooMuch := a.Exit.EndsSuperstep() && len(a.Letters)+len(a.Notes) > 0
 		if a.Exit != c.want || carriesTooMuch {
 			t.Errorf("%s: the exit is %d, with %d letters", name, a.Exit, len(a.Letters))
@@ -578,7 +579,7 @@ func TestLocalLettersHaveALimit(t *testing.T) {
 		"beyond it":    {distinct(fitting + 1), superstep.FullSuperstep},
 		"a broadcast":  {slices.Repeat(distinct(1), fitting+1), superstep.NoExit},
 	} {
-		w := sprinting(t)
+		w := onFastPath(t)
 		w.runParts(sending(messageTo("c0", memory))) // each superstep has the whole limit
 		w.tell(w.batch(superstep.Run, 5, 1))
 		w.endCall(w.startCall(), sending(c.subtasks...))
@@ -590,8 +591,8 @@ func TestLocalLettersHaveALimit(t *testing.T) {
 
 // ended returns a worker whose member c0 has sent subtasks in the last superstep, and the ID of the
 // reporting task.
-func ended(t *testing.T, subtasks []*api.Submit) (*sprintWorker, string) {
-	w := sprinting(t)
+func ended(t *testing.T, subtasks []*api.Submit) (*fastPathWorker, string) {
+	w := onFastPath(t)
 	w.runParts(sending(subtasks...))
 	w.end(5, 0, true)
 	return w, w.assignReport(0, 5)
@@ -603,7 +604,7 @@ func TestManyUndeliveredMessages(t *testing.T) {
 		w.wantNoCall()
 		c := w.take(task)
 		isExplained := len(c.Submits) == count || c.Oversized
-		if c.Ending != want || !isExplained || c.Shortage != "" || w.namespaces["c0"].sprinter != nil {
+		if c.Ending != want || !isExplained || c.Shortage != "" || w.namespaces["c0"].fastPathLeader != nil {
 			t.Errorf("%d messages: %v with %d subtasks", count, c.Ending, len(c.Submits))
 		}
 	}
@@ -621,7 +622,7 @@ func TestLargeUndeliveredMessages(t *testing.T) {
 	} {
 		w, task := ended(t, []*api.Submit{messageTo("c2", make([]byte, superstep.MaxUndeliveredBytes))})
 		a := w.Next()
-		if a == nil || !a.ReportsSprint() {
+		if a == nil || !a.ReportsFastPath() {
 			t.Fatalf("%s: the next attempt is %v", name, a)
 		}
 		complete := w.StartReport(a, func(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error) {
@@ -640,8 +641,8 @@ func TestLargeUndeliveredMessages(t *testing.T) {
 	}
 }
 
-func TestDrainEndsTheSprintWithItsRound(t *testing.T) {
-	w := sprinting(t)
+func TestDrainEndsTheFastPathWithItsRound(t *testing.T) {
+	w := onFastPath(t)
 	w.Draining = true
 	w.ReturnWaiting(time.Time{})
 	if a := w.runParts(sending(messageTo("c1"))); a.Exit != superstep.AfterRound || !w.HasDrafts() {
@@ -654,8 +655,8 @@ func TestDrainEndsTheSprintWithItsRound(t *testing.T) {
 	}
 }
 
-func TestShortageEndsTheSprintWithItsRound(t *testing.T) {
-	w := sprinting(t)
+func TestShortageEndsTheFastPathWithItsRound(t *testing.T) {
+	w := onFastPath(t)
 	w.Limits = DraftLimits{Own: 1000, OwnSetting: "its limit"}
 	if a := w.runParts(func(r *Report) { r.SetChanges(setTo(strings.Repeat("x", 1100)), 0) }); a.Exit != superstep.AfterRound {
 		t.Errorf("the answer is %+v", a)
@@ -667,7 +668,7 @@ func TestShortageEndsTheSprintWithItsRound(t *testing.T) {
 }
 
 func TestLossForMemoryReachesTheReport(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.loseStretch(7, "no memory")
 	w.wantNoCall()
 	if a := w.takeAnswer(); a.Exit != superstep.Failure {
@@ -682,7 +683,7 @@ func TestLossForMemoryReachesTheReport(t *testing.T) {
 // Each turn is one call, so a long inbox delays no task, and a long queue of tasks delays a
 // superstep only once.
 func TestCallsAndTasksTakeTurns(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.runParts(nil)
 	submit := func(task string) {
 		w.assigned[task] = true
@@ -703,7 +704,7 @@ func TestCallsAndTasksTakeTurns(t *testing.T) {
 }
 
 func TestCallsNeverGoBackForLackOfASlot(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.ReturnWaiting(time.Time{}.Add(time.Hour))
 	if a := w.runParts(nil); a.Lost != "" {
 		t.Errorf("the answer is %+v", a)
@@ -711,7 +712,7 @@ func TestCallsNeverGoBackForLackOfASlot(t *testing.T) {
 }
 
 func TestOpeningTaskWaitsLongerForASlot(t *testing.T) {
-	w := newSprintWorker(t, 1, 0)
+	w := newFastPathWorker(t, 1, 0)
 	task := w.assignTo(0, &api.StepPlace{Round: 5, OpensSprint: 41}, &api.Work{})
 	w.ReturnWaiting(time.Time{}.Add(openingWait))
 	w.expect(t)
@@ -720,7 +721,7 @@ func TestOpeningTaskWaitsLongerForASlot(t *testing.T) {
 }
 
 func TestCheckpointOfACallStaysHere(t *testing.T) {
-	w := sprinting(t)
+	w := onFastPath(t)
 	x := w.startCall()
 	ask := func(input uint32, data string) (loaded string) {
 		loaded = "no reply"
@@ -765,7 +766,8 @@ func setField(m protoreflect.Message, f protoreflect.FieldDescriptor) {
 	}
 }
 
-// If this test fails for a new field, add that field to isLetter. Otherwise a sprint would ignore it.
+// If this test fails for a new field, add that field to isLetter. Otherwise a fast-path run would
+// ignore it.
 func TestEachFurtherFieldMakesAMessageNoLetter(t *testing.T) {
 	p := patternsOf(&api.Assign{Task: "loop/o", Kind: "program", Step: &api.StepPlace{}}, &api.Work{})
 	inLetter := []protoreflect.Name{"namespace", "work", "inputs", "encoded", "is_message"}
@@ -812,7 +814,7 @@ func TestLettersRunLikeTheirParts(t *testing.T) {
 func BenchmarkShuffle(b *testing.B) {
 	const size = 64
 	var subtasks []*api.Submit
-	w := newSprintWorker(&testing.T{}, size)
+	w := newFastPathWorker(&testing.T{}, size)
 	for position, name := range w.group {
 		w.members, subtasks = append(w.members, position), append(subtasks, messageTo(name, []byte(name)))
 	}
@@ -836,7 +838,7 @@ func BenchmarkShuffle(b *testing.B) {
 
 // Otherwise an executor could end the process of the last stretch, and each stretch would load all variables again.
 func TestLargeMemberAwaitsItsDraftUntilItsFirstCall(t *testing.T) {
-	w := newSprintWorker(t, 1, 0)
+	w := newFastPathWorker(t, 1, 0)
 	w.open(5)
 	ns := w.namespaces["c0"]
 	ns.ItemBytes = LargeDraftBytes

@@ -17,9 +17,9 @@ import (
 	"farm/tasks"
 )
 
-// manualSprint is a farm with the loop "l", whose program is "exe". Each of its two workers has a
+// manualFastPath is a farm with the loop "l", whose program is "exe". Each of its two workers has a
 // token and one member. The first superstep of round 2 has begun, and no worker answers it.
-type manualSprint struct {
+type manualFastPath struct {
 	*securedCluster
 	machine *credential.Token
 	workers [2]manualMember
@@ -31,9 +31,9 @@ type manualMember struct {
 	reports           chan<- *api.Complete
 }
 
-func startManualSprint(t *testing.T) *manualSprint {
+func startManualFastPath(t *testing.T) *manualFastPath {
 	c, ctx := startWithoutWork(newFakeCluster(t)), testContext(t)
-	s := &manualSprint{securedCluster: c, machine: c.token(tasks.TokenOptions{Role: tasks.RoleWorker})}
+	s := &manualFastPath{securedCluster: c, machine: c.token(tasks.TokenOptions{Role: tasks.RoleWorker})}
 	for _, name := range []string{"a", "b", "foreign"} {
 		c.must(c.admin.Namespace(name).Set(ctx, "text", strings.Repeat(name, 3e6)))
 	}
@@ -52,7 +52,7 @@ func startManualSprint(t *testing.T) *manualSprint {
 	if r := (client{t, api.NewFarmClient(admin)}).call(&api.Call{Op: &api.Call_OpenStep{OpenStep: loop}}); r.Error != nil {
 		t.Fatal(r.Error)
 	}
-	for range 2 { // round 1, and the tasks that open the sprint
+	for range 2 { // round 1, and the tasks that open the fast-path run
 		for i := range s.workers {
 			w := &s.workers[i]
 			a := <-w.assigned
@@ -61,22 +61,22 @@ func startManualSprint(t *testing.T) *manualSprint {
 		}
 	}
 	eventually(t, "the sprint begins", func() (begun bool) {
-		c.nodes[0].store.FSM.View(func(state *scheduler.State) { begun = len(state.Sprints(0)) == 1 })
+		c.nodes[0].store.FSM.View(func(state *scheduler.State) { begun = len(state.FastPaths(0)) == 1 })
 		return begun
 	})
 	return s
 }
 
-func (s *manualSprint) success(a *api.Assign) *api.Complete {
+func (s *manualFastPath) success(a *api.Assign) *api.Complete {
 	c := &api.Complete{Task: a.Task, Attempt: a.Attempt, Epoch: a.Epoch, Ending: api.Ending_SUCCESS, Outcome: &api.Outcome{},
 		Stretch: a.Step.GetStretch(), Draft: a.Step.GetDraft()}
 	s.nodes[0].store.FSM.View(func(state *scheduler.State) { c.Base = state.Namespace(a.Namespace).Version })
 	return c
 }
 
-func TestMachineGetsOnlyWhatItsSprintNeeds(t *testing.T) {
+func TestMachineGetsOnlyWhatItsFastPathNeeds(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		s, hashes := startManualSprint(t), map[string][]byte{}
+		s, hashes := startManualFastPath(t), map[string][]byte{}
 		for _, text := range []string{"exe", "shared", "unused"} {
 			hashes[text] = manifestOfText(text).Hashes
 		}
@@ -116,9 +116,9 @@ func TestMachineGetsOnlyWhatItsSprintNeeds(t *testing.T) {
 	})
 }
 
-func TestReportOfASprintBeyondALogEntryCostsOnlyTheStretch(t *testing.T) {
+func TestReportOfAFastPathBeyondALogEntryCostsOnlyTheStretch(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		s := startManualSprint(t)
+		s := startManualFastPath(t)
 		w := s.workers[0]
 		a := <-w.assigned // the superstep has taken too long
 		if a.Step.GetReportsSprint() == 0 {

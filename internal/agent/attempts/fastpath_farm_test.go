@@ -12,15 +12,16 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// sprintWorker is a tracker with its outbox. Its helpers play the leader, for a loop with the stretch 7.
-type sprintWorker struct {
+// fastPathWorker is a tracker with its outbox. Its helpers play the leader, for a loop with the
+// stretch 7.
+type fastPathWorker struct {
 	*Tracker
 	outbox
 	t       *testing.T
 	group   []string
 	members []int // positions on this worker
 
-	sprint   uint64
+	fastPath uint64
 	tasks    map[int]uint64 // of each draft
 	order    uint64
 	reports  map[string]*api.Complete // by task
@@ -28,34 +29,35 @@ type sprintWorker struct {
 	assigned map[string]bool
 }
 
-// sprintOutbox is the Outbox of a sprintWorker. It fails the test if the leader hears of an unknown attempt.
-type sprintOutbox struct{ *sprintWorker }
+// fastPathOutbox is the Outbox of a fastPathWorker. It fails the test if the leader hears of an
+// unknown attempt.
+type fastPathOutbox struct{ *fastPathWorker }
 
-func (o sprintOutbox) check(task string) {
+func (o fastPathOutbox) check(task string) {
 	if !o.assigned[task] {
 		o.t.Fatalf("the leader hears of %s, which it has not assigned", task)
 	}
 }
 
-func (o sprintOutbox) Started(r *api.AttemptRef) {
+func (o fastPathOutbox) Started(r *api.AttemptRef) {
 	o.check(r.Task)
 	o.outbox.Started(r)
 }
 
-func (o sprintOutbox) Return(r *api.AttemptRef) {
+func (o fastPathOutbox) Return(r *api.AttemptRef) {
 	o.check(r.Task)
 	o.outbox.Return(r)
 }
 
-func (o sprintOutbox) Report(c *api.Complete) {
+func (o fastPathOutbox) Report(c *api.Complete) {
 	o.check(c.Task)
 	o.reports[c.Task] = c
 }
 
-func (o sprintOutbox) ReportSoon(c *api.Complete)          { o.Report(c) }
-func (o sprintOutbox) Checkpoint(q *api.CheckpointRequest) { o.check(q.Task) }
+func (o fastPathOutbox) ReportSoon(c *api.Complete)          { o.Report(c) }
+func (o fastPathOutbox) Checkpoint(q *api.CheckpointRequest) { o.check(q.Task) }
 
-func (o sprintOutbox) Answer(encoded superstep.Encoding) {
+func (o fastPathOutbox) Answer(encoded superstep.Encoding) {
 	a, err := superstep.DecodeAnswer(slices.Concat(encoded...))
 	if err != nil {
 		o.t.Fatal(err)
@@ -63,16 +65,16 @@ func (o sprintOutbox) Answer(encoded superstep.Encoding) {
 	o.answers = append(o.answers, a)
 }
 
-func newSprintWorker(t *testing.T, size int, members ...int) *sprintWorker {
-	w := &sprintWorker{t: t, members: members, sprint: 40, tasks: map[int]uint64{}, reports: map[string]*api.Complete{}, assigned: map[string]bool{}}
+func newFastPathWorker(t *testing.T, size int, members ...int) *fastPathWorker {
+	w := &fastPathWorker{t: t, members: members, fastPath: 40, tasks: map[int]uint64{}, reports: map[string]*api.Complete{}, assigned: map[string]bool{}}
 	for position := range size {
 		w.group = append(w.group, fmt.Sprint("c", position))
 	}
-	w.Tracker = New(sprintOutbox{w}, 1)
+	w.Tracker = New(fastPathOutbox{w}, 1)
 	return w
 }
 
-func (w *sprintWorker) handle(i *api.Instruction) {
+func (w *fastPathWorker) handle(i *api.Instruction) {
 	w.t.Helper()
 	if !w.Handle(i, time.Time{}) {
 		w.t.Fatalf("the worker refuses %v", i)
@@ -80,7 +82,7 @@ func (w *sprintWorker) handle(i *api.Instruction) {
 }
 
 // assignTo assigns the next task of a draft, and returns its ID.
-func (w *sprintWorker) assignTo(position int, place *api.StepPlace, work *api.Work) string {
+func (w *fastPathWorker) assignTo(position int, place *api.StepPlace, work *api.Work) string {
 	w.order++
 	place.Position, place.Group = int32(position), w.group
 	place.Stretch, place.Draft = 7, w.tasks[position]
@@ -96,7 +98,7 @@ func (w *sprintWorker) assignTo(position int, place *api.StepPlace, work *api.Wo
 }
 
 // take returns the report of a task, and settles it.
-func (w *sprintWorker) take(task string) *api.Complete {
+func (w *fastPathWorker) take(task string) *api.Complete {
 	w.t.Helper()
 	c := w.reports[task]
 	if c == nil {
@@ -106,19 +108,19 @@ func (w *sprintWorker) take(task string) *api.Complete {
 	return c
 }
 
-func (w *sprintWorker) wantNoCall() {
+func (w *fastPathWorker) wantNoCall() {
 	w.t.Helper()
 	if a := w.Next(); a != nil {
 		w.t.Fatalf("an executor gets %s", a.Task)
 	}
 }
 
-// open opens a new sprint.
-func (w *sprintWorker) open(round uint64) {
+// open opens a new fast-path run.
+func (w *fastPathWorker) open(round uint64) {
 	w.t.Helper()
-	w.sprint++
+	w.fastPath++
 	for _, position := range w.members {
-		task := w.assignTo(position, &api.StepPlace{Round: round, OpensSprint: w.sprint}, &api.Work{Source: "part"})
+		task := w.assignTo(position, &api.StepPlace{Round: round, OpensSprint: w.fastPath}, &api.Work{Source: "part"})
 		w.wantNoCall()
 		if c := w.take(task); c.Ending != api.Ending_SUCCESS || c.Draft != w.tasks[position]-1 {
 			w.t.Fatalf("the opening task reports %v", c)
@@ -127,11 +129,11 @@ func (w *sprintWorker) open(round uint64) {
 	w.outbox = nil
 }
 
-func (w *sprintWorker) batch(order superstep.Order, round, number uint64, letters ...superstep.Letter) *superstep.Batch {
-	return &superstep.Batch{Place: superstep.Place{Sprint: w.sprint, Round: round, Superstep: number}, Order: order, Room: 1 << 20, Letters: letters}
+func (w *fastPathWorker) batch(order superstep.Order, round, number uint64, letters ...superstep.Letter) *superstep.Batch {
+	return &superstep.Batch{Place: superstep.Place{FastPath: w.fastPath, Round: round, Superstep: number}, Order: order, Room: 1 << 20, Letters: letters}
 }
 
-func (w *sprintWorker) firstBatch(round uint64) *superstep.Batch {
+func (w *fastPathWorker) firstBatch(round uint64) *superstep.Batch {
 	b := w.batch(superstep.Run, round, 0)
 	for _, position := range w.members {
 		b.Members = append(b.Members, w.group[position])
@@ -144,32 +146,32 @@ func pieceOf(data []byte, rest uint64) *api.Instruction {
 }
 
 // tell sends a batch in two pieces.
-func (w *sprintWorker) tell(b *superstep.Batch) {
+func (w *fastPathWorker) tell(b *superstep.Batch) {
 	w.t.Helper()
 	encoded := slices.Concat(b.Encode()...)
 	w.handle(pieceOf(encoded[:3], uint64(len(encoded)-3)))
 	w.handle(pieceOf(encoded[3:], 0))
 }
 
-func (w *sprintWorker) end(round, number uint64, unheard bool) {
+func (w *fastPathWorker) end(round, number uint64, unheard bool) {
 	b := w.batch(superstep.End, round, number)
 	b.Unheard = unheard
 	w.tell(b)
 }
 
-func (w *sprintWorker) assignReport(position int, round uint64) string {
-	return w.assignTo(position, &api.StepPlace{Round: round, ReportsSprint: w.sprint}, &api.Work{Source: "part"})
+func (w *fastPathWorker) assignReport(position int, round uint64) string {
+	return w.assignTo(position, &api.StepPlace{Round: round, ReportsSprint: w.fastPath}, &api.Work{Source: "part"})
 }
 
-// reportOf lets a member without calls report the sprint.
-func (w *sprintWorker) reportOf(position int, round uint64) *api.Complete {
+// reportOf lets a member without calls report the fast-path run.
+func (w *fastPathWorker) reportOf(position int, round uint64) *api.Complete {
 	w.t.Helper()
 	task := w.assignReport(position, round)
 	w.wantNoCall()
 	return w.take(task)
 }
 
-func (w *sprintWorker) takeAnswer() *superstep.Answer {
+func (w *fastPathWorker) takeAnswer() *superstep.Answer {
 	w.t.Helper()
 	if len(w.answers) != 1 {
 		w.t.Fatalf("the worker has sent %d answers", len(w.answers))
@@ -180,11 +182,11 @@ func (w *sprintWorker) takeAnswer() *superstep.Answer {
 }
 
 // reconnect begins a new stream, and checks that its Hello names no call.
-func (w *sprintWorker) reconnect() *api.Hello {
+func (w *fastPathWorker) reconnect() *api.Hello {
 	h := &api.Hello{}
 	w.FillHello(h)
 	for _, r := range slices.Concat(h.Holds, h.Began) {
-		sprintOutbox{w}.check(r.Task)
+		fastPathOutbox{w}.check(r.Task)
 	}
 	w.Resume()
 	return h

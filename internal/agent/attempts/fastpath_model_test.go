@@ -14,7 +14,7 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// This file runs generated loops on several trackers, and ends a sprint in each of their
+// This file runs generated loops on several trackers, and ends a fast-path run in each of their
 // supersteps, for each reason. The state of a member is a hash of all its messages in their order,
 // and decides what the member sends. So one lost, doubled or misplaced letter changes the result. A
 // plain loop without trackers computes the right one.
@@ -92,7 +92,7 @@ func runPlainly(seed uint64, size int) (r modelResult, supersteps []superstep.Pl
 	return r, supersteps
 }
 
-// endReason is a way in which a sprint ends.
+// endReason is a way in which a fast-path run ends.
 type endReason string
 
 const (
@@ -114,18 +114,18 @@ type modelFarm struct {
 	t       *testing.T
 	random  *rand.Rand
 	seed    uint64
-	workers []*sprintWorker
-	holders []*sprintWorker // by position
+	workers []*fastPathWorker
+	holders []*fastPathWorker // by position
 
 	endsAt superstep.Place
 	reason endReason
 	at     superstep.Place
 
-	running map[*Attempt]*sprintWorker
+	running map[*Attempt]*fastPathWorker
 	started []*Attempt
 	keepers map[int]*modelKeeper
 	ids     map[string]bool
-	votes   map[*sprintWorker]uint64 // as last answered
+	votes   map[*fastPathWorker]uint64 // as last answered
 	want    modelResult
 	got     modelResult
 }
@@ -135,12 +135,12 @@ type modelKeeper struct{ state uint64 }
 
 func newModelFarm(t *testing.T, seed uint64, size int) *modelFarm {
 	f := &modelFarm{t: t, random: rand.New(rand.NewPCG(seed, 1)), seed: seed, got: newModelResult(size),
-		running: map[*Attempt]*sprintWorker{}, keepers: map[int]*modelKeeper{}, ids: map[string]bool{}}
-	byNumber := map[int]*sprintWorker{}
+		running: map[*Attempt]*fastPathWorker{}, keepers: map[int]*modelKeeper{}, ids: map[string]bool{}}
+	byNumber := map[int]*fastPathWorker{}
 	for position := range size {
 		n := f.random.IntN(1 + int(seed%4))
 		if byNumber[n] == nil {
-			byNumber[n] = newSprintWorker(t, size)
+			byNumber[n] = newFastPathWorker(t, size)
 			f.workers = append(f.workers, byNumber[n])
 		}
 		byNumber[n].members = append(byNumber[n].members, position)
@@ -173,7 +173,7 @@ const allSteps = 1 << 30
 func encodedState(state uint64) ItemDelta { return setTo(fmt.Sprint(state)) }
 
 // execute ends an attempt. It delivers any number of further letters, and sometimes keeps or encodes the state.
-func (f *modelFarm) execute(w *sprintWorker, a *Attempt) {
+func (f *modelFarm) execute(w *fastPathWorker, a *Attempt) {
 	place, state := a.Place(), f.seed
 	_, _ = fmt.Sscan(string(a.Namespace.Items["v/a"]), &state) // the first call finds no item
 	keeper := f.keepers[place.Position]
@@ -199,7 +199,7 @@ func (f *modelFarm) execute(w *sprintWorker, a *Attempt) {
 		f.checkID(a.FurtherTask(i))
 		arguments = append(arguments, l.Encoded[0])
 	}
-	isSpecial := a.InSprint && f.at == f.endsAt
+	isSpecial := a.OnFastPath && f.at == f.endsAt
 	for _, argument := range arguments {
 		next, sent, output, votes := modelCall(state, uint64(place.Round), place.Position, len(place.Group), argument)
 		state, r.VotesToStop = next, r.VotesToStop || votes
@@ -233,11 +233,11 @@ func (f *modelFarm) checkID(task string) {
 	f.ids[task] = true
 }
 
-// runSprint runs supersteps from the beginning of a round, and returns the reporting tasks by
+// runFastPath runs supersteps from the beginning of a round, and returns the reporting tasks by
 // position.
-func (f *modelFarm) runSprint(round uint64) []string {
-	batches := map[*sprintWorker]*superstep.Batch{}
-	f.votes = map[*sprintWorker]uint64{}
+func (f *modelFarm) runFastPath(round uint64) []string {
+	batches := map[*fastPathWorker]*superstep.Batch{}
+	f.votes = map[*fastPathWorker]uint64{}
 	for _, w := range f.workers {
 		w.open(round)
 		batches[w] = w.firstBatch(round)
@@ -245,13 +245,13 @@ func (f *modelFarm) runSprint(round uint64) []string {
 	for f.at = (superstep.Place{Round: round}); ; {
 		isHeard := f.runSuperstep(batches)
 		if !isHeard {
-			return f.endSprint(batches)
+			return f.endFastPath(batches)
 		}
 		next, unheard, exit := f.takeAnswers(batches)
 		isLastRound := f.at.Round == modelRounds || exit == superstep.AfterRound
 		switch {
 		case exit.EndsSuperstep(), f.at == f.endsAt && f.reason == byLeader, len(next) == 0 && isLastRound:
-			return f.endSprint(unheard)
+			return f.endFastPath(unheard)
 		case len(next) > 0:
 			f.at.Superstep++
 		default:
@@ -266,7 +266,7 @@ func (f *modelFarm) runSprint(round uint64) []string {
 }
 
 // runSuperstep sends the batches, and reports whether the leader takes the answers.
-func (f *modelFarm) runSuperstep(batches map[*sprintWorker]*superstep.Batch) bool {
+func (f *modelFarm) runSuperstep(batches map[*fastPathWorker]*superstep.Batch) bool {
 	var reason endReason
 	if f.at == f.endsAt {
 		reason = f.reason
@@ -303,9 +303,9 @@ func (f *modelFarm) runSuperstep(batches map[*sprintWorker]*superstep.Batch) boo
 
 // takeAnswers returns the batches of the next superstep in the round, and those whose answers were
 // of no use.
-func (f *modelFarm) takeAnswers(batches map[*sprintWorker]*superstep.Batch) (next, unheard map[*sprintWorker]*superstep.Batch, exit superstep.Exit) {
-	next, unheard = map[*sprintWorker]*superstep.Batch{}, map[*sprintWorker]*superstep.Batch{}
-	batchFor := func(w *sprintWorker) *superstep.Batch {
+func (f *modelFarm) takeAnswers(batches map[*fastPathWorker]*superstep.Batch) (next, unheard map[*fastPathWorker]*superstep.Batch, exit superstep.Exit) {
+	next, unheard = map[*fastPathWorker]*superstep.Batch{}, map[*fastPathWorker]*superstep.Batch{}
+	batchFor := func(w *fastPathWorker) *superstep.Batch {
 		if next[w] == nil {
 			next[w] = w.batch(superstep.Run, f.at.Round, f.at.Superstep+1)
 		}
@@ -338,7 +338,7 @@ func (f *modelFarm) takeAnswers(batches map[*sprintWorker]*superstep.Batch) (nex
 	return next, unheard, exit
 }
 
-// checkVotes follows a round that has ended within the sprint. Answers only count the votes.
+// checkVotes follows a round that has ended within the fast-path run. Answers only count the votes.
 func (f *modelFarm) checkVotes() {
 	for _, w := range f.workers {
 		for _, position := range w.members {
@@ -353,7 +353,7 @@ func (f *modelFarm) checkVotes() {
 	}
 }
 
-func (f *modelFarm) endSprint(unheard map[*sprintWorker]*superstep.Batch) (tasks []string) {
+func (f *modelFarm) endFastPath(unheard map[*fastPathWorker]*superstep.Batch) (tasks []string) {
 	for _, w := range f.workers {
 		for range 1 + f.random.IntN(2) {
 			w.end(f.at.Round, f.at.Superstep, unheard[w] != nil)
@@ -406,7 +406,7 @@ func (f *modelFarm) run() bool {
 	for round := uint64(1); round <= modelRounds; round = f.at.Round + 1 {
 		var due []*api.Submit
 		hasFailed := false
-		for position, task := range f.runSprint(round) {
+		for position, task := range f.runFastPath(round) {
 			switch c := f.accept(position, task); {
 			case c.Ending == api.Ending_FAILURE && strings.HasPrefix(c.Outcome.Error.Message, "message get from c") == (f.at.Superstep > 0):
 				hasFailed = true
@@ -429,7 +429,7 @@ func (f *modelFarm) run() bool {
 	return true
 }
 
-func TestSprintsEqualThePlainLoop(t *testing.T) {
+func TestFastPathsEqualThePlainLoop(t *testing.T) {
 	for seed := range uint64(14) {
 		size := 1 + int(seed%7)
 		want, supersteps := runPlainly(seed, size)
@@ -446,8 +446,8 @@ func TestSprintsEqualThePlainLoop(t *testing.T) {
 					t.Fatalf("seed %d, %s in %+v: the result is\n%v, want\n%v", seed, reason, at, f.got, want)
 				}
 				for _, w := range f.workers {
-					if w.Len() > 0 || len(w.sprints.byNumber) > 0 {
-						t.Fatalf("seed %d, %s in %+v: a worker keeps %d attempts and %d sprints", seed, reason, at, w.Len(), len(w.sprints.byNumber))
+					if w.Len() > 0 || len(w.fastPaths.byNumber) > 0 {
+						t.Fatalf("seed %d, %s in %+v: a worker keeps %d attempts and %d sprints", seed, reason, at, w.Len(), len(w.fastPaths.byNumber))
 					}
 				}
 			}

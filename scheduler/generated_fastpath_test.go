@@ -13,13 +13,13 @@ import (
 	. "farm/scheduler/record"
 )
 
-// This file has the leader and the workers of sprints. The calls of most loops do nothing there, and their
-// reporting parts do whatever a part can. But the model loop has a program: each member hashes all its calls in
-// their order, and the hash decides its messages. So a message that is lost, doubled or early gives a hash that
-// a loop of ordinary rounds never has.
+// This file has the leader and the workers of the fast path. The calls of most loops do nothing
+// there, and their reporting parts do whatever a part can. But the model loop has a program: each
+// member hashes all its calls in their order, and the hash decides its messages. So a message that
+// is lost, doubled or early gives a hash that a loop of ordinary rounds never has.
 
-// sprints is the feature without which a history keeps all rounds in the log.
-const sprints = "sprints"
+// fastPaths is the feature without which a history keeps all rounds in the log.
+const fastPaths = "sprints"
 
 const wrongModel faultKind = "a member of the model loop has a state that it could not have without stretches"
 
@@ -90,7 +90,7 @@ func runModel() (afterRound [][]uint64, states []map[uint64]bool) {
 type modelLoop struct {
 	hasBegun bool
 	drafts   map[modelDraft]uint64 // hashes
-	opened   [3]modelDraft         // by position: the draft after the newest task that has opened a sprint
+	opened   [3]modelDraft         // by position: the draft after the newest task that has opened a fast-path run
 
 	undelivered int // messages that reporting parts have submitted
 }
@@ -160,10 +160,10 @@ func (a *attempt) followModel() {
 	var sent []modelCall
 	switch {
 	case d.Stores:
-	case d.OpensSprint != 0:
+	case d.OpensFastPath != 0:
 		a.model.opened[position] = next
-	case d.ReportsSprint != 0:
-		p := a.sprinters[d.ReportsSprint]
+	case d.ReportsFastPath != 0:
+		p := a.fastPathMembers[d.ReportsFastPath]
 		hash = p.hashes[position]
 		sent = slices.DeleteFunc(slices.Clone(p.calls), func(c modelCall) bool { return c.from != position })
 		a.model.undelivered += len(sent)
@@ -211,27 +211,27 @@ func (exactModel) follow(h *history, _ *event) {
 	}
 }
 
-// sprinter is the leader's side of a sprint, together with the members on its workers.
-type sprinter struct {
+// fastPathLeader is the leader's side of a fast-path run, together with the members on its workers.
+type fastPathLeader struct {
 	round, superstep uint64 // the last that has run
 	hashes           []uint64
 	calls            []modelCall // of the next superstep
 }
 
-// leadSprints runs some supersteps of each sprint, and reports whether there was one.
-func (h *history) leadSprints() (found bool) {
-	for _, v := range h.s.Sprints(h.now) {
+// leadFastPaths runs some supersteps of each fast-path run, and reports whether there was one.
+func (h *history) leadFastPaths() (found bool) {
+	for _, v := range h.s.FastPaths(h.now) {
 		if !v.Ended {
 			found = true
-			h.using(h.dice.with(v.Loop), func() { h.leadSprint(v) })
+			h.using(h.dice.with(v.Loop), func() { h.leadFastPath(v) })
 		}
 	}
 	return found
 }
 
-func (h *history) leadSprint(v SprintInfo) {
-	h.noteEffect(sprints, true)
-	c := &AdvanceSprint{Loop: v.Loop, Sprint: v.Number, Serial: v.Told + 1, Round: v.Round, Lost: v.Lost}
+func (h *history) leadFastPath(v FastPathInfo) {
+	h.noteEffect(fastPaths, true)
+	c := &AdvanceFastPath{Loop: v.Loop, FastPath: v.Number, Serial: v.Told + 1, Round: v.Round, Lost: v.Lost}
 	if c.Lost == "" && h.happens("new leader", 12) {
 		c.Lost = "the leader has changed"
 	}
@@ -239,13 +239,13 @@ func (h *history) leadSprint(v SprintInfo) {
 		p := h.runSuperstep(v)
 		c.Round = p.round
 		if p.superstep == 0 {
-			c.Notes = append(c.Notes, SprintNote{Round: p.round, IsPart: true, Outcome: encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x")})})
+			c.Notes = append(c.Notes, FastPathNote{Round: p.round, IsPart: true, Outcome: encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x")})})
 		}
 		isLastRound := v.EndsWithRound || p.round >= v.Last || h.now >= v.Until
 		endsEarly := h.plan.has("early end of a sprint") && h.nth(i).roll("ends early", 12) == 0
 		isComplete := isLastRound && len(p.calls) == 0
 		if v.EndsWithSuperstep || endsEarly || isComplete {
-			c.End = &SprintEnd{Superstep: p.superstep, IsFull: endsEarly && h.roll("full", 4) == 0}
+			c.End = &FastPathEnd{Superstep: p.superstep, IsFull: endsEarly && h.roll("full", 4) == 0}
 		}
 	}
 	h.send("", c)
@@ -254,16 +254,16 @@ func (h *history) leadSprint(v SprintInfo) {
 	}
 }
 
-// runSuperstep runs the next superstep of a sprint. A loop without a program has one superstep in
-// each round.
-func (h *history) runSuperstep(v SprintInfo) *sprinter {
-	p := h.sprinters[v.Number]
+// runSuperstep runs the next superstep of a fast-path run. A loop without a program has one
+// superstep in each round.
+func (h *history) runSuperstep(v FastPathInfo) *fastPathLeader {
+	p := h.fastPathMembers[v.Number]
 	if v.Told == 0 && (p == nil || p.round < v.Round) {
-		p = &sprinter{round: v.Round - 1}
+		p = &fastPathLeader{round: v.Round - 1}
 		for _, draft := range h.model.opened {
 			p.hashes = append(p.hashes, h.model.drafts[draft])
 		}
-		h.sprinters[v.Number] = p
+		h.fastPathMembers[v.Number] = p
 	}
 	p.superstep++
 	if len(p.calls) == 0 {
@@ -276,22 +276,22 @@ func (h *history) runSuperstep(v SprintInfo) *sprinter {
 	return p
 }
 
-// Workers, leaders, queues and backups disturb the model loop, and end its sprints in every
+// Workers, leaders, queues and backups disturb the model loop, and end its fast-path runs in every
 // superstep.
-func TestGeneratedSprints(t *testing.T) {
+func TestGeneratedFastPaths(t *testing.T) {
 	about := &subject{name: "sprints", without: []string{"send damaged commands"},
-		features: []string{sprints, "early end of a sprint", "short attempt", "new leader", "repeated report"},
+		features: []string{fastPaths, "early end of a sprint", "short attempt", "new leader", "repeated report"},
 		frequent: []string{"run rounds", "model loop", "store now and then", "shared entry"}}
-	var sprinted, undelivered int
+	var fastPath, undelivered int
 	for seed := range seeds.Range(10, 60) {
 		p := newPlanAbout(about, seed)
 		h := p.play()
 		if len(h.faults) > 0 {
 			t.Fatal(p.explain(h.faults[0].kind))
 		}
-		sprinted, undelivered = sprinted+len(h.sprinters), undelivered+h.model.undelivered
+		fastPath, undelivered = fastPath+len(h.fastPathMembers), undelivered+h.model.undelivered
 	}
-	t.Logf("%d sprints have returned %d messages to the log", sprinted, undelivered)
+	t.Logf("%d sprints have returned %d messages to the log", fastPath, undelivered)
 	if HasUsualSeed() && undelivered == 0 {
 		t.Error("no sprint has ended in the middle of a round")
 	}
@@ -320,15 +320,16 @@ func (h *history) finishModelLoop() {
 	}
 }
 
-// Neither stretches nor sprints, failures, lost workers, new leaders or restarts change the result of a loop.
+// Neither stretches nor fast-path runs, failures, lost workers, new leaders or restarts change the
+// result of a loop.
 func TestGeneratedLoopAlwaysGivesTheSameVariables(t *testing.T) {
 	disturbances := []string{"start a worker", "lose a worker", "silence a worker", "awaited stretch", "return attempts", "drain a worker",
 		"lost draft", "outdated draft", "shortage of a worker", "new leader", "repeated report", "failure", "undraftable code"}
 	about := &subject{name: "one loop", isPure: true,
-		features: slices.Concat(disturbances, []string{sprints, "early end of a sprint", "short attempt", "small portions", "shared entry", defaultInterval}),
+		features: slices.Concat(disturbances, []string{fastPaths, "early end of a sprint", "short attempt", "small portions", "shared entry", defaultInterval}),
 		frequent: []string{"run rounds", "model loop", "store now and then"}}
 	for seed := range seeds.Range(2, 20) {
-		for _, lacking := range [][]string{nil, {sprints}, {"store now and then"}, {"store now and then", defaultInterval}, disturbances} {
+		for _, lacking := range [][]string{nil, {fastPaths}, {"store now and then"}, {"store now and then", defaultInterval}, disturbances} {
 			h := newHistory(newPlanAbout(about, seed).without(lacking...), NewestLevel)
 			h.guard(h.finishModelLoop)
 			if len(h.faults) > 0 {

@@ -10,7 +10,7 @@ import (
 
 // receivePiece handles a piece of a batch. It returns false if the stream has brought nonsense.
 func (t *Tracker) receivePiece(p *api.WavePiece) bool {
-	whole, err := t.sprints.pieces.Add(p.GetData(), p.GetRest(), superstep.MaxBytes)
+	whole, err := t.fastPaths.pieces.Add(p.GetData(), p.GetRest(), superstep.MaxBytes)
 	if whole == nil {
 		return err == nil
 	}
@@ -23,35 +23,35 @@ func (t *Tracker) receivePiece(p *api.WavePiece) bool {
 }
 
 func (t *Tracker) followBatch(b *superstep.Batch) {
-	s := t.sprints.byNumber[b.Sprint]
+	s := t.fastPaths.byNumber[b.FastPath]
 	isOver := s == nil || s.ended
 	switch {
 	case isOver && b.Order == superstep.Run:
 		refusal := superstep.Answer{Place: b.Place, Lost: "the worker lacks the rounds since the last store"}
 		t.out.Answer(refusal.Encode())
 	case s != nil && b.Order == superstep.Abandon:
-		t.dropSprint(s, "the leader has given up the sprint")
+		t.dropFastPath(s, "the leader has given up the sprint")
 	case isOver:
 	case b.Order == superstep.End:
-		t.endSprint(s, b)
+		t.endFastPath(s, b)
 	default:
-		s.stream = t.sprints.stream
+		s.stream = t.fastPaths.stream
 		t.runSuperstep(s, b)
 	}
 }
 
 // runSuperstep begins the superstep of a batch, unless that has happened.
-func (t *Tracker) runSuperstep(s *sprint, b *superstep.Batch) {
+func (t *Tracker) runSuperstep(s *fastPath, b *superstep.Batch) {
 	switch {
 	case b.Order == superstep.Repeat && s.hasBegun() && b.Place == s.at:
-	case !s.isFollowedBy(b): // a new leader can begin a sprint that its predecessor has run
-		t.loseSprint(s, "the leader has sent a wave out of turn")
+	case !s.isFollowedBy(b): // a new leader can begin a fast-path run that its predecessor has run
+		t.loseFastPath(s, "the leader has sent a wave out of turn")
 	case !s.hasBegun() && !t.gather(s, b):
-		t.loseSprint(s, "the worker lacks a namespace of the sprint")
+		t.loseFastPath(s, "the worker lacks a namespace of the sprint")
 	case slices.ContainsFunc(b.Letters, s.isMisdirected):
-		t.loseSprint(s, "the leader has sent a letter to the wrong worker")
+		t.loseFastPath(s, "the leader has sent a letter to the wrong worker")
 	case t.Draining && t.DropsDrafts:
-		t.loseSprint(s, "the worker has stopped")
+		t.loseFastPath(s, "the worker has stopped")
 	default:
 		t.beginSuperstep(s, b)
 	}
@@ -59,7 +59,7 @@ func (t *Tracker) runSuperstep(s *sprint, b *superstep.Batch) {
 
 // isFollowedBy reports whether a batch is a valid successor of the last one. A worker gets no batch
 // for a superstep in which it has no calls, so the numbers of the supersteps can have gaps.
-func (s *sprint) isFollowedBy(b *superstep.Batch) bool {
+func (s *fastPath) isFollowedBy(b *superstep.Batch) bool {
 	switch {
 	case s.busy > 0, s.exit.EndsSuperstep():
 		return false
@@ -78,20 +78,20 @@ func (s *sprint) isFollowedBy(b *superstep.Batch) bool {
 }
 
 // isMisdirected reports whether a letter of a batch does not lead from another worker to this one.
-func (s *sprint) isMisdirected(l superstep.Letter) bool {
+func (s *fastPath) isMisdirected(l superstep.Letter) bool {
 	size := uint(len(s.byPosition))
 	isInGroup := uint(l.From) < size && uint(l.To) < size
 	return !isInGroup || s.byPosition[l.From] != nil || s.byPosition[l.To] == nil
 }
 
-func (t *Tracker) beginSuperstep(s *sprint, b *superstep.Batch) {
+func (t *Tracker) beginSuperstep(s *fastPath, b *superstep.Batch) {
 	s.at, s.room = b.Place, b.Room
 	s.delivered = s.local + uint64(len(b.Letters))
 	s.deliver(b.Letters)
 	s.forgetSuperstep()
 	for _, m := range s.members {
 		if b.Superstep == 0 {
-			m.report, m.voted = Report{}, false // a report with files would have ended the sprint
+			m.report, m.voted = Report{}, false // a report with files would have ended the fast-path run
 		}
 		if b.Superstep == 0 || len(m.inbox) > 0 {
 			s.busy++
@@ -103,7 +103,7 @@ func (t *Tracker) beginSuperstep(s *sprint, b *superstep.Batch) {
 
 // deliver fills the inboxes in the order of the senders' positions, and then in the order of sending.
 // It sorts whole lists of one sender, because there are far fewer of them than letters.
-func (s *sprint) deliver(remote []superstep.Letter) {
+func (s *fastPath) deliver(remote []superstep.Letter) {
 	senders := s.senders[:0]
 	for len(remote) > 0 {
 		n := 1
@@ -130,7 +130,7 @@ func (s *sprint) deliver(remote []superstep.Letter) {
 
 // forgetSuperstep drops what the last superstep has sent and printed, because a later superstep has
 // begun.
-func (s *sprint) forgetSuperstep() {
+func (s *fastPath) forgetSuperstep() {
 	s.local, s.localBytes, s.lastLocal = 0, 0, superstep.Letter{}
 	s.sent.reset()
 	for _, m := range s.members {
@@ -145,7 +145,7 @@ func emptied[T any](list []T) []T {
 }
 
 // answerIfDone answers the leader if all members have made the calls of the superstep.
-func (t *Tracker) answerIfDone(s *sprint) {
+func (t *Tracker) answerIfDone(s *fastPath) {
 	if s.busy > 0 || s.ended {
 		return
 	}
@@ -182,19 +182,19 @@ func (t *Tracker) answerIfDone(s *sprint) {
 	s.outgoing = emptied(outgoing)
 }
 
-func (s *sprint) exitWith(e superstep.Exit) { s.exit = max(s.exit, e) }
+func (s *fastPath) exitWith(e superstep.Exit) { s.exit = max(s.exit, e) }
 
 // answer sends an answer only on the stream that has brought the batch. A later stream can lead to
 // a new leader, which knows nothing of the superstep.
-func (t *Tracker) answer(s *sprint, a *superstep.Answer) {
-	if s.stream == t.sprints.stream {
+func (t *Tracker) answer(s *fastPath, a *superstep.Answer) {
+	if s.stream == t.fastPaths.stream {
 		t.out.Answer(a.Encode())
 	}
 }
 
-// endSprint follows superstep.End. The members keep exactly those letters that no superstep has
+// endFastPath follows superstep.End. The members keep exactly those letters that no superstep has
 // begun to deliver.
-func (t *Tracker) endSprint(s *sprint, b *superstep.Batch) {
+func (t *Tracker) endFastPath(s *fastPath, b *superstep.Batch) {
 	isInRound := s.hasBegun() && b.Round == s.at.Round
 	hasAnswered := s.busy == 0 && !b.Unheard
 	isLastSuperstep := b.Superstep == s.at.Superstep && (hasAnswered || b.Unheard)
@@ -204,7 +204,7 @@ func (t *Tracker) endSprint(s *sprint, b *superstep.Batch) {
 	case isInRound && hasNoCalls: // other workers have delivered its letters
 		s.forgetSuperstep()
 	default:
-		t.dropSprint(s, "the worker has missed a wave of the sprint")
+		t.dropFastPath(s, "the worker has missed a wave of the sprint")
 		return
 	}
 	s.ended, s.unheard = true, b.Unheard

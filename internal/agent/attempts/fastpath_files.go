@@ -8,8 +8,9 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// A report has one bundle, but the part of a member and each of its letters can create files. Files end
-// the sprint with their round, and the reporting task then gets one bundle with the last file of each name.
+// A report has one bundle, but the part of a member and each of its letters can create files. Files
+// end the fast-path run with their round, and the reporting task then gets one bundle with the last
+// file of each name.
 
 // keepFiles takes the files from the report of a letter, if it has any.
 func (m *member) keepFiles(r *Report) {
@@ -23,7 +24,7 @@ func (m *member) keepFiles(r *Report) {
 	}
 	m.files = append(m.files, Report{Complete: r.Complete, Files: r.Files, FileEntries: r.FileEntries, Release: r.Release})
 	r.Release = nil
-	m.sprint.exitWith(superstep.AfterRound)
+	m.fastPath.exitWith(superstep.AfterRound)
 }
 
 // joinFiles adds the files of the letters to the report of a member that has not failed. The member fails if

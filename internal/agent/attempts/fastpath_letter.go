@@ -15,7 +15,7 @@ const maxLocalBytes = 256 << 20
 
 // collect keeps the subtasks of a call until the next superstep.
 func (m *member) collect(subtasks []*api.Submit) {
-	s := m.sprint
+	s := m.fastPath
 	m.sent = append(m.sent, subtasks...)
 	for _, x := range subtasks {
 		to, isInGroup := s.positions[x.Namespace]
@@ -31,7 +31,7 @@ func (m *member) collect(subtasks []*api.Submit) {
 }
 
 // countLocal counts a letter that stays on this worker.
-func (s *sprint) countLocal(l superstep.Letter) {
+func (s *fastPath) countLocal(l superstep.Letter) {
 	s.local++
 	s.localBytes += unsharedBytes(l.Inputs, s.lastLocal.Inputs) + unsharedBytes(l.Encoded, s.lastLocal.Encoded)
 	s.lastLocal = l

@@ -9,12 +9,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// A sprint has at most one command on its way, and repeats that command after an error. So its
-// notes reach the journal once and in order, and before the end. If the log is slower than the
+// A fast-path run has at most one command on its way, and repeats that command after an error. So
+// its notes reach the journal once and in order, and before the end. If the log is slower than the
 // output of the calls, the next superstep waits.
 
 const (
-	// tellEvery is the time after which the log learns the round, the output and the values of a sprint.
+	// tellEvery is the time after which the log learns the round, the output and the values of a
+	// fast-path run.
 	tellEvery = 500 * time.Millisecond
 	// commandNoteBytes is the size of the notes in one command, unless a single note is larger.
 	commandNoteBytes = 256 << 10
@@ -22,39 +23,39 @@ const (
 	backlogNoteBytes = 4 * commandNoteBytes
 )
 
-// sprintNews has the facts about a sprint that the log lacks.
-type sprintNews struct {
-	notes     []record.SprintNote
-	noteBytes int // a part of sprintTable.used; includes the notes in command
+// fastPathNews has the facts about a fast-path run that the log lacks.
+type fastPathNews struct {
+	notes     []record.FastPathNote
+	noteBytes int // a part of fastPathTable.used; includes the notes in command
 	letters   uint64
 	slowest   time.Duration
-	end       *record.SprintEnd
+	end       *record.FastPathEnd
 	lost      string
 
-	command    *record.AdvanceSprint // the last one, until the log has it
+	command    *record.AdvanceFastPath // the last one, until the log has it
 	isProposed bool
 	serial     uint64 // of the last command, like round and toldAt
 	round      uint64
 	toldAt     time.Time
 }
 
-func (n *sprintNews) isBacklogged() bool { return n.noteBytes >= backlogNoteBytes }
+func (n *fastPathNews) isBacklogged() bool { return n.noteBytes >= backlogNoteBytes }
 
-func sizeOfNote(n record.SprintNote) int { return superstep.Note{Outcome: n.Outcome}.Size() }
+func sizeOfNote(n record.FastPathNote) int { return superstep.Note{Outcome: n.Outcome}.Size() }
 
 // keepNotes keeps the notes of an answer for the log. The memory of that answer includes them.
-func (p *sprint) keepNotes(notes []superstep.Note) {
+func (p *fastPath) keepNotes(notes []superstep.Note) {
 	n := &p.news
 	for _, note := range notes {
 		outcome := bytes.Clone(note.Outcome) // or it would keep the letters in memory
-		n.notes = append(n.notes, record.SprintNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Superstep == 0, Outcome: outcome})
+		n.notes = append(n.notes, record.FastPathNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Superstep == 0, Outcome: outcome})
 		n.noteBytes += note.Size()
 		p.receivedBytes -= note.Size()
 	}
 }
 
 // nextCommand returns a command that the caller must propose, or nil.
-func (p *sprint) nextCommand(now time.Time) *record.AdvanceSprint {
+func (p *fastPath) nextCommand(now time.Time) *record.AdvanceFastPath {
 	n := &p.news
 	if n.isProposed || p.stage == ended {
 		return nil
@@ -72,10 +73,10 @@ func (p *sprint) nextCommand(now time.Time) *record.AdvanceSprint {
 }
 
 // takeNews moves the news into a command. The end and the loss wait for the last notes.
-func (p *sprint) takeNews(now time.Time) *record.AdvanceSprint {
+func (p *fastPath) takeNews(now time.Time) *record.AdvanceFastPath {
 	n := &p.news
 	n.serial, n.round, n.toldAt = n.serial+1, p.place.Round, now
-	c := &record.AdvanceSprint{Loop: p.Loop, Sprint: p.Number, Serial: n.serial, Round: n.round, Letters: n.letters, Slowest: int64(n.slowest)}
+	c := &record.AdvanceFastPath{Loop: p.Loop, FastPath: p.Number, Serial: n.serial, Round: n.round, Letters: n.letters, Slowest: int64(n.slowest)}
 	n.letters, n.slowest = 0, 0
 	count := 0
 	for size := 0; count < len(n.notes); count++ {
@@ -93,8 +94,8 @@ func (p *sprint) takeNews(now time.Time) *record.AdvanceSprint {
 }
 
 // commandReviewed receives the outcome of a command from nextCommand.
-func (t *sprintTable) commandReviewed(c *record.AdvanceSprint, err error) {
-	p := t.byNumber[c.Sprint]
+func (t *fastPathTable) commandReviewed(c *record.AdvanceFastPath, err error) {
+	p := t.byNumber[c.FastPath]
 	if p == nil || p.news.command != c {
 		return
 	}

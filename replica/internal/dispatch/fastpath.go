@@ -10,15 +10,17 @@ import (
 )
 
 const (
-	// handOverPatience is the longest time for which the sprints delay a change of the leader.
+	// handOverPatience is the longest time for which the fast-path runs delay a change of the
+	// leader.
 	handOverPatience = 3 * time.Second
 	handOverPoll     = 5 * time.Millisecond
-	// handOverEcho is the time after a hand-over in which no sprint begins. The dispatcher learns only a
-	// moment later that it no longer leads. If it began a sprint meanwhile, the loop would lose its stretch.
+	// handOverEcho is the time after a hand-over in which no fast-path run begins. The dispatcher
+	// learns only a moment later that it no longer leads. If it began a fast-path run meanwhile,
+	// the loop would lose its stretch.
 	handOverEcho = time.Second
 )
 
-// receivePieces passes the answers of sprints in a message to the roster.
+// receivePieces passes the answers of the fast path in a message to the roster.
 func (x *session) receivePieces(pieces []*api.WavePiece, now time.Time) error {
 	if len(pieces) == 0 {
 		return nil
@@ -35,8 +37,8 @@ func (d *Dispatcher) proposeForRoster(commands []record.Command) {
 			var next []record.Command
 			d.mu.Lock()
 			d.roster.Reviewed(command, err)
-			if _, isOfSprint := command.(*record.AdvanceSprint); isOfSprint && err == nil {
-				next = d.roster.SprintCommands()
+			if _, isOfFastPath := command.(*record.AdvanceFastPath); isOfFastPath && err == nil {
+				next = d.roster.FastPathCommands()
 			}
 			d.mu.Unlock()
 			d.proposeForRoster(next)
@@ -44,14 +46,14 @@ func (d *Dispatcher) proposeForRoster(commands []record.Command) {
 	}
 }
 
-// WithoutSprints calls a function that hands over the leadership. It first returns the rounds of all sprints
-// to the log, because the next leader could not continue them.
-func (d *Dispatcher) WithoutSprints(ctx context.Context, handOver func(context.Context) error) error {
+// WithoutFastPaths calls a function that hands over the leadership. It first returns the rounds of
+// all fast-path runs to the log, because the next leader could not continue them.
+func (d *Dispatcher) WithoutFastPaths(ctx context.Context, handOver func(context.Context) error) error {
 	d.addHandOvers(1)
 	defer func() { time.AfterFunc(handOverEcho, func() { d.addHandOvers(-1) }) }()
 	patience, cancel := context.WithTimeout(ctx, handOverPatience)
 	defer cancel()
-	for d.runsSprints() && background.Sleep(patience, handOverPoll) {
+	for d.runsFastPaths() && background.Sleep(patience, handOverPoll) {
 	}
 	return handOver(ctx)
 }
@@ -60,11 +62,11 @@ func (d *Dispatcher) addHandOvers(count int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.handOvers += count
-	d.roster.HoldSprints(d.handOvers > 0)
+	d.roster.HoldFastPaths(d.handOvers > 0)
 }
 
-func (d *Dispatcher) runsSprints() bool {
+func (d *Dispatcher) runsFastPaths() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.roster.RunsSprints()
+	return d.roster.RunsFastPaths()
 }

@@ -53,7 +53,7 @@ func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Tim
 		}
 		size := memoryOf(a, len(whole))
 		lock.Lock()
-		x.sprints.release(&x.arriving.reserved)
+		x.fastPaths.release(&x.arriving.reserved)
 		if c := x.handleAnswer(a, size, now); c != nil {
 			out = append(out, c)
 		}
@@ -74,14 +74,14 @@ func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
 
 // admitAnswer gets the first of several pieces. It reserves the memory for their answer, or lets the leader skip it.
 // It returns the command that this makes due, or nil.
-func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.AdvanceSprint {
+func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.AdvanceFastPath {
 	place := superstep.ReadPlace(wire.NewReader(first.Data))
-	p, h := x.sprintOf(place.Sprint)
+	p, h := x.fastPathOf(place.FastPath)
 	if p == nil || !p.awaits(h, place) {
 		x.arriving.isSkipped = true
 		return nil
 	}
-	if x.sprints.reserve(&x.arriving.reserved, len(first.Data)+int(first.Rest)) {
+	if x.fastPaths.reserve(&x.arriving.reserved, len(first.Data)+int(first.Rest)) {
 		return nil
 	}
 	x.arriving.isSkipped = true
@@ -89,23 +89,24 @@ func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.Advan
 	return p.nextCommand(now)
 }
 
-// sprintOf returns a running sprint and its holder for the worker, or nil if the session has no part in it.
-func (x *Session) sprintOf(number uint64) (*sprint, *holder) {
-	p := x.sprints.byNumber[number]
+// fastPathOf returns an active fast-path run and its holder for the worker, or nil if the session
+// has no part in it.
+func (x *Session) fastPathOf(number uint64) (*fastPath, *holder) {
+	p := x.fastPaths.byNumber[number]
 	if p == nil || !p.isRunning() {
 		return nil, nil
 	}
 	h := p.byWorker[x.worker]
-	if h == nil || x.sprints.sessionOf(h) != x {
+	if h == nil || x.fastPaths.sessionOf(h) != x {
 		return nil, nil
 	}
 	return p, h
 }
 
 // handleAnswer returns the command that an answer makes due, or nil.
-func (x *Session) handleAnswer(a *superstep.Answer, size int, now time.Time) *record.AdvanceSprint {
-	x.sprints.now = now
-	p, h := x.sprintOf(a.Sprint)
+func (x *Session) handleAnswer(a *superstep.Answer, size int, now time.Time) *record.AdvanceFastPath {
+	x.fastPaths.now = now
+	p, h := x.fastPathOf(a.FastPath)
 	switch {
 	case p == nil:
 		return nil

@@ -24,7 +24,7 @@ func (e attaching) Attach(subtasks []*api.Submit, _ int) ([]chunk.Chunk, error) 
 	return nil, nil
 }
 
-func inSprint(task string, draft uint64, place *api.StepPlace) *api.Instruction {
+func onFastPath(task string, draft uint64, place *api.StepPlace) *api.Instruction {
 	i := inStretch(task, draft, false)
 	place.Round, place.Group = 1, []string{i.GetAssign().Namespace}
 	place.Stretch, place.Draft = 7, draft
@@ -33,17 +33,17 @@ func inSprint(task string, draft uint64, place *api.StepPlace) *api.Instruction 
 }
 
 func batchOf(b superstep.Batch) *api.Instruction {
-	b.Place = superstep.Place{Sprint: 1, Round: 1}
+	b.Place = superstep.Place{FastPath: 1, Round: 1}
 	return &api.Instruction{Do: &api.Instruction_Piece{Piece: &api.WavePiece{Data: slices.Concat(b.Encode()...)}}}
 }
 
 // The worker gets SIGTERM during a superstep, and its last message needs chunks.
-func TestDrainReportsASprintWithLargeMessages(t *testing.T) {
+func TestDrainReportsAFastPathWithLargeMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.DrainTimeout, c.CacheBytes = lease, 1<<20 })
 		e := attaching{r.manual("x"), make(chan struct{})}
 		s := r.run(e)
-		opening := inSprint("loop/o", 0, &api.StepPlace{OpensSprint: 1})
+		opening := onFastPath("loop/o", 0, &api.StepPlace{OpensSprint: 1})
 		group := opening.GetAssign().Step.Group
 		s.say(opening)
 		s.awaitReports("loop/o")
@@ -58,7 +58,7 @@ func TestDrainReportsASprintWithLargeMessages(t *testing.T) {
 		s.await("the answer", func(m *api.FromWorker) bool { return len(m.Pieces) == 1 })
 		r.wantRunning("nobody has reported its sprint")
 
-		s.say(batchOf(superstep.Batch{Order: superstep.End, Unheard: true}), inSprint("loop/r", 1, &api.StepPlace{ReportsSprint: 1}))
+		s.say(batchOf(superstep.Batch{Order: superstep.End, Unheard: true}), onFastPath("loop/r", 1, &api.StepPlace{ReportsSprint: 1}))
 		r.expect("attach")
 		r.awaitStats("the lock and a slot", func(s Stats) bool { return s.Running == 1 })
 		close(e.proceed)

@@ -17,14 +17,14 @@ import (
 )
 
 // These tests play the leader of the loop "l", which has 30 rounds. Round 1 is ordinary, so its
-// first sprint begins with round 2. Superstep 0 of a round runs the parts, and superstep 1 delivers
-// their messages.
+// first fast-path run begins with round 2. Superstep 0 of a round runs the parts, and superstep 1
+// delivers their messages.
 
-const sprintedLoopRounds = 30
+const fastPathLoopRounds = 30
 
-func newSprintScene(t *testing.T) *stretchScene {
-	s := newStretchSceneOfLevel(t, since.SprintedRounds)
-	s.maySprint = true
+func newFastPathScene(t *testing.T) *stretchScene {
+	s := newStretchSceneOfLevel(t, since.FastPathRounds)
+	s.mayUseFastPath = true
 	t.Cleanup(func() {
 		if err := CheckInvariants(s.state); err != nil {
 			t.Error(err)
@@ -33,18 +33,18 @@ func newSprintScene(t *testing.T) *stretchScene {
 	return s
 }
 
-// newSprint returns a scene in which the first sprint has just begun.
-func newSprint(t *testing.T) *stretchScene {
-	s := newSprintScene(t)
-	s.do(stretchedLoop(sprintedLoopRounds, false))
+// newFastPath returns a scene in which the first fast-path run has just begun.
+func newFastPath(t *testing.T) *stretchScene {
+	s := newFastPathScene(t)
+	s.do(stretchedLoop(fastPathLoopRounds, false))
 	s.runToEnd()
 	return s
 }
 
-// sprint returns the sprint that waits for the leader.
-func (s *stretchScene) sprint() record.SprintInfo {
+// fastPath returns the fast-path run that waits for the leader.
+func (s *stretchScene) fastPath() record.FastPathInfo {
 	s.t.Helper()
-	list := s.state.Sprints(s.now)
+	list := s.state.FastPaths(s.now)
 	if len(list) != 1 || list[0].Ended {
 		s.t.Fatalf("the sprints are %+v, and the loop is %+v", list, s.loop())
 	}
@@ -52,13 +52,13 @@ func (s *stretchScene) sprint() record.SprintInfo {
 }
 
 // progress returns the next command of the leader.
-func (s *stretchScene) progress(round uint64, notes ...record.SprintNote) *record.AdvanceSprint {
+func (s *stretchScene) progress(round uint64, notes ...record.FastPathNote) *record.AdvanceFastPath {
 	s.t.Helper()
-	v := s.sprint()
-	return &record.AdvanceSprint{Loop: "l", Sprint: v.Number, Serial: v.Told + 1, Round: round, Notes: notes}
+	v := s.fastPath()
+	return &record.AdvanceFastPath{Loop: "l", FastPath: v.Number, Serial: v.Told + 1, Round: round, Notes: notes}
 }
 
-func (s *stretchScene) endSprint(round uint64, end record.SprintEnd) {
+func (s *stretchScene) endFastPath(round uint64, end record.FastPathEnd) {
 	s.t.Helper()
 	c := s.progress(round)
 	c.End = &end
@@ -66,26 +66,26 @@ func (s *stretchScene) endSprint(round uint64, end record.SprintEnd) {
 	s.reload()
 }
 
-// sprintToSuccess lets each further sprint run all rounds, and checks the result.
-func (s *stretchScene) sprintToSuccess() {
+// runFastPathToSuccess lets each further fast-path run execute all rounds, and checks the result.
+func (s *stretchScene) runFastPathToSuccess() {
 	s.t.Helper()
-	for s.runToEnd(); len(s.state.Sprints(0)) > 0; s.runToEnd() {
-		s.endSprint(s.loop().Rounds, record.SprintEnd{Superstep: 1})
+	for s.runToEnd(); len(s.state.FastPaths(0)) > 0; s.runToEnd() {
+		s.endFastPath(s.loop().Rounds, record.FastPathEnd{Superstep: 1})
 	}
 	s.wantRounds(record.Succeeded, s.loop().Rounds)
 }
 
-func (s *stretchScene) wantSprintFrom(round uint64) {
+func (s *stretchScene) wantFastPathFrom(round uint64) {
 	s.t.Helper()
 	s.runToEnd()
-	if got := s.sprint().Round; got != round {
+	if got := s.fastPath().Round; got != round {
 		s.t.Fatalf("a sprint begins in round %d, want %d", got, round)
 	}
 }
 
-func noteOf(round, position uint64, isPart bool, o *api.Outcome) record.SprintNote {
+func noteOf(round, position uint64, isPart bool, o *api.Outcome) record.FastPathNote {
 	b, _ := proto.Marshal(o)
-	return record.SprintNote{Round: round, Position: position, IsPart: isPart, Outcome: b}
+	return record.FastPathNote{Round: round, Position: position, IsPart: isPart, Outcome: b}
 }
 
 func (s *stretchScene) wantOutput(token *record.Token, want string) {
@@ -99,8 +99,8 @@ func (s *stretchScene) wantOutput(token *record.Token, want string) {
 	}
 }
 
-func TestSprintHasNoTasks(t *testing.T) {
-	s := newSprint(t)
+func TestFastPathHasNoTasks(t *testing.T) {
+	s := newFastPath(t)
 	s.do(s.progress(17))
 	s.reload()
 	x := s.loop()
@@ -115,57 +115,57 @@ func TestSprintHasNoTasks(t *testing.T) {
 	s.wantRounds(record.Running, 1)
 	s.refused(&record.ChangeStep{ID: "l", Change: record.RemoveStep}, record.Conflict, "still runs")
 	s.refused(&record.ChangeStep{ID: "l", Change: record.UndoStep}, record.Conflict, "still runs")
-	s.sprintToSuccess()
+	s.runFastPathToSuccess()
 	s.wantLosses(0, "")
 }
 
-func TestSprintReturnsToTheLogInAnySuperstep(t *testing.T) {
-	for _, round := range []uint64{2, 3, 9, sprintedLoopRounds} {
+func TestFastPathReturnsToTheLogInAnySuperstep(t *testing.T) {
+	for _, round := range []uint64{2, 3, 9, fastPathLoopRounds} {
 		for last := range uint64(2) {
-			s := newSprint(t)
-			s.endSprint(round, record.SprintEnd{Superstep: last})
-			s.sprintToSuccess()
+			s := newFastPath(t)
+			s.endFastPath(round, record.FastPathEnd{Superstep: last})
+			s.runFastPathToSuccess()
 			s.wantLosses(0, "")
 		}
 	}
 }
 
-func TestNextSprintContinuesTheDrafts(t *testing.T) {
-	s := newSprint(t)
-	first, stretch := s.sprint().Number, s.state.steps.Open["l"].Stretch.Number
-	s.endSprint(9, record.SprintEnd{})
-	s.wantSprintFrom(10)
-	if s.sprint().Number == first || s.state.steps.Open["l"].Stretch.Number != stretch {
-		t.Errorf("the sprint is %+v", s.sprint())
+func TestNextFastPathContinuesTheDrafts(t *testing.T) {
+	s := newFastPath(t)
+	first, stretch := s.fastPath().Number, s.state.steps.Open["l"].Stretch.Number
+	s.endFastPath(9, record.FastPathEnd{})
+	s.wantFastPathFrom(10)
+	if s.fastPath().Number == first || s.state.steps.Open["l"].Stretch.Number != stretch {
+		t.Errorf("the sprint is %+v", s.fastPath())
 	}
 	s.wantRounds(record.Running, 1)
 }
 
 func TestLateOpeningReportIsNotTheReportOfItsRound(t *testing.T) {
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	s.do(stretchedLoop(9, false))
 	s.runToRound(2)
 	late := s.reportIn("c0")
 	s.do(late)
 	s.runToEnd()
-	s.endSprint(2, record.SprintEnd{})
+	s.endFastPath(2, record.FastPathEnd{})
 	s.refused(late, record.Stale, "not the current one")
-	s.sprintToSuccess()
+	s.runFastPathToSuccess()
 	s.wantLosses(0, "")
 }
 
 func TestOpeningTaskMustRunNoCode(t *testing.T) {
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	s.do(stretchedLoop(9, false))
 	s.runToRound(2)
 	c := s.reportIn("c0")
 	c.Submits = []*record.Submit{messageOf(s.state.Head("c0"), "c1", "early")}
 	s.refused(c, record.Stale, "is lost")
-	s.sprintToSuccess()
+	s.runFastPathToSuccess()
 	s.wantLosses(1, "has run code")
 }
 
-func TestLoopsThatDoNotSprint(t *testing.T) {
+func TestLoopsThatAvoidTheFastPath(t *testing.T) {
 	limit := func(name string) func(*stretchScene, *record.OpenStep) {
 		return func(s *stretchScene, c *record.OpenStep) {
 			c.Task.Options = &record.TaskOptions{Queue: "sim"}
@@ -184,7 +184,7 @@ func TestLoopsThatDoNotSprint(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, c := newSprintScene(t), stretchedLoop(9, false)
+			s, c := newFastPathScene(t), stretchedLoop(9, false)
 			prepare(s, c)
 			s.do(c)
 			s.wantSuccess()
@@ -193,9 +193,9 @@ func TestLoopsThatDoNotSprint(t *testing.T) {
 	}
 	t.Run("level 10", func(t *testing.T) {
 		s := newStretchScene(t)
-		s.maySprint = true
+		s.mayUseFastPath = true
 		s.do(stretchedLoop(9, false))
-		s.refused(&record.AdvanceSprint{Loop: "l", Serial: 1, Round: 1}, record.Stale, "not in that sprint")
+		s.refused(&record.AdvanceFastPath{Loop: "l", Serial: 1, Round: 1}, record.Stale, "not in that sprint")
 		s.wantSuccess()
 	})
 }
@@ -206,7 +206,7 @@ func TestRoundsThatWouldGainNothingStayInTheLog(t *testing.T) {
 		"files":      func(c *record.Complete) { c.Files = manifestOf("frame") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSprintScene(t)
+			s := newFastPathScene(t)
 			s.do(uploadOf("frame"))
 			s.do(s.loopOfMethods(9))
 			for round := uint64(1); round <= 4; round++ {
@@ -215,45 +215,45 @@ func TestRoundsThatWouldGainNothingStayInTheLog(t *testing.T) {
 				change(c)
 				s.do(c)
 			}
-			s.wantSprintFrom(6)
+			s.wantFastPathFrom(6)
 		})
 	}
 }
 
-func TestSprintFollowsTheStoreForAnOccasionalFile(t *testing.T) {
-	s := newSprintScene(t)
+func TestFastPathFollowsTheStoreForAnOccasionalFile(t *testing.T) {
+	s := newFastPathScene(t)
 	s.do(uploadOf("frame"))
-	s.do(s.loopOfMethods(sprintedLoopRounds))
+	s.do(s.loopOfMethods(fastPathLoopRounds))
 	s.runToEnd()
-	s.endSprint(7, record.SprintEnd{Superstep: 1})
+	s.endFastPath(7, record.FastPathEnd{Superstep: 1})
 	c := s.reportIn("c0")
 	c.Files = manifestOf("frame")
 	s.do(c)
-	s.wantSprintFrom(8)
+	s.wantFastPathFrom(8)
 	s.wantRounds(record.Running, 7)
 }
 
-func TestShortSprintsBecomeRarer(t *testing.T) {
-	s := newSprint(t)
+func TestShortFastPathsBecomeRarer(t *testing.T) {
+	s := newFastPath(t)
 	for _, round := range []uint64{2, 4, 7, 12} {
-		s.wantSprintFrom(round)
-		s.endSprint(round, record.SprintEnd{})
+		s.wantFastPathFrom(round)
+		s.endFastPath(round, record.FastPathEnd{})
 	}
-	s.wantSprintFrom(21)
-	s.endSprint(23, record.SprintEnd{})
-	s.wantSprintFrom(24)
-	s.endSprint(24, record.SprintEnd{})
-	s.wantSprintFrom(26)
-	s.sprintToSuccess()
+	s.wantFastPathFrom(21)
+	s.endFastPath(23, record.FastPathEnd{})
+	s.wantFastPathFrom(24)
+	s.endFastPath(24, record.FastPathEnd{})
+	s.wantFastPathFrom(26)
+	s.runFastPathToSuccess()
 }
 
 func TestOlderWorkerGetsNoOpeningTask(t *testing.T) {
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	s.do(stretchedLoop(9, false))
 	s.runToRound(2)
 	s.replaceWorker(asMachineOfLevel10)
 	for _, task := range s.heads() {
-		if s.state.DraftOf(task).OpensSprint != 0 {
+		if s.state.DraftOf(task).OpensFastPath != 0 {
 			t.Fatalf("it has got %s", task.ID)
 		}
 	}
@@ -261,17 +261,17 @@ func TestOlderWorkerGetsNoOpeningTask(t *testing.T) {
 	s.wantLosses(0, "")
 }
 
-func TestIdleOlderWorkerDelaysASprintByOneRound(t *testing.T) {
-	s := newSprintScene(t)
+func TestIdleOlderWorkerDelaysAFastPathByOneRound(t *testing.T) {
+	s := newFastPathScene(t)
 	s.do(stretchedLoop(9, false))
 	old := s.worker("old")
 	asMachineOfLevel10(old)
 	s.do(old)
-	s.wantSprintFrom(3)
+	s.wantFastPathFrom(3)
 }
 
 func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
-	s := newSprint(t)
+	s := newFastPath(t)
 	x := s.state.steps.Open["l"]
 	x.Task.Options.Queue = "sim"
 	for _, row := range []struct {
@@ -283,7 +283,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	} {
 		token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: strings.Fields(row.namespaces), Queues: strings.Fields(row.queues)}}
 		tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
-		if got := loops.HindersSprint(tokens, &record.Worker{By: "t", Has: []string{"level:11"}}, x); got != row.hinders {
+		if got := loops.HindersFastPath(tokens, &record.Worker{By: "t", Has: []string{"level:11"}}, x); got != row.hinders {
 			t.Errorf("%+v: the result is %v", row, got)
 		}
 	}
@@ -292,7 +292,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: []string{"c0"}, Queues: []string{"*"}}}
 	tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
 	s.state.Worker("w").By = "t"
-	if s.state.holders.CanSprint(x, tokens) || s.state.holders.BeginSprint(x, tokens, s.now) || x.Stretch.Phase != record.Lost {
+	if s.state.holders.CanUseFastPath(x, tokens) || s.state.holders.BeginFastPath(x, tokens, s.now) || x.Stretch.Phase != record.Lost {
 		t.Error("the sprint begins")
 	}
 	s.state.Worker("w").By = ""
@@ -306,7 +306,7 @@ func (s *stretchScene) giveLoopAToken(queues string) {
 	s.state.access.Tokens.Put(&record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: []string{queues}}})
 }
 
-func TestReasonsToEndASprint(t *testing.T) {
+func TestReasonsToEndAFastPath(t *testing.T) {
 	const goesOn, withRound, withSuperstep = "", "round", "wave"
 	for name, row := range map[string]struct {
 		cause func(*stretchScene)
@@ -338,9 +338,9 @@ func TestReasonsToEndASprint(t *testing.T) {
 		}, withRound},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSprint(t)
+			s := newFastPath(t)
 			row.cause(s)
-			v := s.sprint()
+			v := s.fastPath()
 			if v.EndsWithRound != (row.want == withRound) || v.EndsWithSuperstep != (row.want == withSuperstep) || v.Lost != "" {
 				t.Errorf("the sprint is %+v", v)
 			}
@@ -348,21 +348,21 @@ func TestReasonsToEndASprint(t *testing.T) {
 	}
 }
 
-func TestSprintKnowsItsLastRoundAndItsTime(t *testing.T) {
-	s := newSprint(t)
-	if v := s.sprint(); v.Last != sprintedLoopRounds || v.Until != s.now+interval {
+func TestFastPathKnowsItsLastRoundAndItsTime(t *testing.T) {
+	s := newFastPath(t)
+	if v := s.fastPath(); v.Last != fastPathLoopRounds || v.Until != s.now+interval {
 		t.Errorf("the sprint is %+v at %d", v, s.now)
 	}
 	s.wait(interval)
-	s.endSprint(9, record.SprintEnd{Superstep: 1})
-	s.wantSprintFrom(10)
+	s.endFastPath(9, record.FastPathEnd{Superstep: 1})
+	s.wantFastPathFrom(10)
 	s.wantRounds(record.Running, 9)
 }
 
-func TestRoundThatASprintHasBegunCountsForThePace(t *testing.T) {
-	s := newSprint(t)
+func TestRoundThatAFastPathHasBegunCountsForThePace(t *testing.T) {
+	s := newFastPath(t)
 	s.wait(7 * record.Second)
-	s.endSprint(9, record.SprintEnd{Elapsed: 5 * record.Second})
+	s.endFastPath(9, record.FastPathEnd{Elapsed: 5 * record.Second})
 	s.wait(3 * record.Second)
 	s.runToEnd()
 	if got := s.state.steps.Open["l"].Stretch.Pace.Round; got != 8*record.Second {
@@ -370,22 +370,22 @@ func TestRoundThatASprintHasBegunCountsForThePace(t *testing.T) {
 	}
 }
 
-func TestDrainDuringASprintCostsNoRound(t *testing.T) {
-	s := newSprint(t)
+func TestDrainDuringAFastPathCostsNoRound(t *testing.T) {
+	s := newFastPath(t)
 	s.do(s.progress(8))
 	s.drain("w")
 	if got := s.unstoredOn("w"); got != len(trio) {
 		t.Errorf("the worker waits for %d drafts", got)
 	}
-	s.endSprint(9, record.SprintEnd{Superstep: 1})
+	s.endFastPath(9, record.FastPathEnd{Superstep: 1})
 	s.runToEnd()
 	s.wantRounds(record.Running, 9)
 	s.wantLosses(0, "")
 }
 
-func TestVotesOfASprintEndItsLoop(t *testing.T) {
-	s := newSprint(t)
-	s.endSprint(9, record.SprintEnd{Superstep: 1})
+func TestVotesOfAFastPathEndItsLoop(t *testing.T) {
+	s := newFastPath(t)
+	s.endFastPath(9, record.FastPathEnd{Superstep: 1})
 	for _, name := range trio {
 		c := s.reportIn(name)
 		c.VotesToStop = true
@@ -395,20 +395,20 @@ func TestVotesOfASprintEndItsLoop(t *testing.T) {
 	s.wantRounds(record.Succeeded, 9)
 }
 
-func TestFailureInASprintNamesItsRound(t *testing.T) {
-	s := newSprint(t)
-	s.endSprint(9, record.SprintEnd{Superstep: 1})
+func TestFailureOnTheFastPathNamesItsRound(t *testing.T) {
+	s := newFastPath(t)
+	s.endFastPath(9, record.FastPathEnd{Superstep: 1})
 	s.do(asFailure(s.reportIn("c1")))
 	s.runToEnd()
 	s.wantRounds(record.Failed, 1)
 	if x := s.state.StepDetails("l", nil); x.FailedRound != 9 || x.Losses != 0 || x.Failed[0].ID != x.CellIDs[1] {
 		t.Errorf("the loop is %+v", x)
 	}
-	s.do(stretchedLoop(sprintedLoopRounds, true))
-	s.sprintToSuccess()
+	s.do(stretchedLoop(fastPathLoopRounds, true))
+	s.runFastPathToSuccess()
 }
 
-func TestLossesOfASprint(t *testing.T) {
+func TestLossesOfAFastPath(t *testing.T) {
 	for cause, lose := range map[string]func(*stretchScene){
 		"the leader has changed": func(s *stretchScene) {
 			c := s.progress(9)
@@ -418,7 +418,7 @@ func TestLossesOfASprint(t *testing.T) {
 		"c0 was lost": func(s *stretchScene) {
 			s.restartWorker()
 			c := s.progress(9)
-			c.Lost = s.sprint().Lost
+			c.Lost = s.fastPath().Lost
 			s.do(c)
 		},
 		"lowered its rounds": func(s *stretchScene) {
@@ -431,35 +431,35 @@ func TestLossesOfASprint(t *testing.T) {
 			c.Serial++
 			s.do(c)
 		},
-		"miscounted the rounds": func(s *stretchScene) { s.do(s.progress(9, record.SprintNote{Round: 9, Position: 3})) },
+		"miscounted the rounds": func(s *stretchScene) { s.do(s.progress(9, record.FastPathNote{Round: 9, Position: 3})) },
 		"miscounted the rounds since": func(s *stretchScene) {
 			c := s.progress(9)
-			c.End = &record.SprintEnd{Superstep: record.MaxMessageDepth}
+			c.End = &record.FastPathEnd{Superstep: record.MaxMessageDepth}
 			s.do(c)
 		},
 	} {
 		t.Run(cause, func(t *testing.T) {
-			s := newSprint(t)
+			s := newFastPath(t)
 			s.do(s.progress(8))
 			late := s.progress(9)
 			s.state.Effects()
 			lose(s)
-			isDrop := func(e record.Effect) bool { return e.Kind == record.SprintDropped && e.Version == late.Sprint }
+			isDrop := func(e record.Effect) bool { return e.Kind == record.FastPathDropped && e.Version == late.FastPath }
 			if !slices.ContainsFunc(s.state.Effects(), isDrop) {
 				t.Error("the workers do not learn it")
 			}
 			s.refused(late, record.Stale, "not in that sprint")
 			s.wantRounds(record.Running, 1)
-			s.wantSprintFrom(3)
+			s.wantFastPathFrom(3)
 			s.refused(late, record.Stale, "not in that sprint")
-			s.sprintToSuccess()
+			s.runFastPathToSuccess()
 			s.wantLosses(1, cause)
 		})
 	}
 }
 
-func TestRestoredFarmRepeatsTheRoundsOfASprint(t *testing.T) {
-	s := newSprint(t)
+func TestRestoredFarmRepeatsTheRoundsOfAFastPath(t *testing.T) {
+	s := newFastPath(t)
 	s.do(&record.FoundCluster{Cluster: "old"})
 	s.do(s.progress(8))
 	s.reload()
@@ -468,14 +468,14 @@ func TestRestoredFarmRepeatsTheRoundsOfASprint(t *testing.T) {
 	}
 	s.restartWorker()
 	c := s.progress(8)
-	c.Lost = s.sprint().Lost
+	c.Lost = s.fastPath().Lost
 	s.do(c)
-	s.sprintToSuccess()
+	s.runFastPathToSuccess()
 	s.wantLosses(1, "was lost")
 }
 
-func TestNotesOfASprintReachTheJournalOnce(t *testing.T) {
-	s := newSprintScene(t)
+func TestNotesOfAFastPathReachTheJournalOnce(t *testing.T) {
+	s := newFastPathScene(t)
 	loop := stretchedLoop(9, false)
 	loop.Task.Options = &record.TaskOptions{Queue: "sim"}
 	s.do(loop)
@@ -503,8 +503,8 @@ func TestNotesOfASprintReachTheJournalOnce(t *testing.T) {
 
 func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 	for unheard, want := range map[string]string{"w": "9c0:note", "other": ""} {
-		s := newSprint(t)
-		s.endSprint(9, record.SprintEnd{Superstep: 1, Unheard: []string{unheard}})
+		s := newFastPath(t)
+		s.endFastPath(9, record.FastPathEnd{Superstep: 1, Unheard: []string{unheard}})
 		c := s.reportIn("c0")
 		c.Outcome = noteOf(9, 0, true, &api.Outcome{Value: []byte("9"), Stdout: []byte("told before")}).Outcome
 		c.Notes = [][]byte{noteOf(9, 0, false, &api.Outcome{Stdout: []byte("note")}).Outcome}
@@ -520,18 +520,18 @@ func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 }
 
 func TestFullSuperstepIsExplained(t *testing.T) {
-	s := newSprint(t)
-	s.endSprint(9, record.SprintEnd{IsFull: true})
+	s := newFastPath(t)
+	s.endFastPath(9, record.FastPathEnd{IsFull: true})
 	if list := s.state.Journal("l", nil, record.JournalQuery{}).Warnings; len(list) != 1 || list[0].Text != loops.FullSuperstepNotice {
 		t.Errorf("the warnings are %+v", list)
 	}
 }
 
-func TestRoundsOfASprintEndTheStreakOfStores(t *testing.T) {
-	s := newSprint(t)
+func TestRoundsOfAFastPathEndTheStreakOfStores(t *testing.T) {
+	s := newFastPath(t)
 	for i := range uint64(loops.ExplainedStreak) {
 		s.call(fmt.Sprint("read", i), "c0")
-		s.endSprint(s.sprint().Round+6, record.SprintEnd{Superstep: 1})
+		s.endFastPath(s.fastPath().Round+6, record.FastPathEnd{Superstep: 1})
 		s.do(&record.Cancel{ID: fmt.Sprint("read", i)})
 		s.state.steps.Open["l"].Stretch.Wanted = record.ByFiles
 		s.runToEnd()
@@ -549,12 +549,12 @@ func (s *stretchScene) reportWithMessages(count int) *record.Complete {
 	return c
 }
 
-func TestReportOfASprintHasTheMessagesOfManyCalls(t *testing.T) {
+func TestReportOfAFastPathHasTheMessagesOfManyCalls(t *testing.T) {
 	if loops.MaxUndelivered != superstep.MaxUndelivered || loops.MaxUndeliveredBytes != superstep.MaxUndeliveredBytes {
 		t.Error("the workers have other limits")
 	}
-	s := newSprint(t)
-	s.endSprint(9, record.SprintEnd{Superstep: 5})
+	s := newFastPath(t)
+	s.endFastPath(9, record.FastPathEnd{Superstep: 5})
 	c := s.reportWithMessages(record.MaxBroadcast + 1)
 	for _, message := range c.Submits {
 		message.Body = make([]byte, record.MaxSubmitBytes/record.MaxBroadcast)
@@ -576,16 +576,16 @@ func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 		},
 	} {
 		t.Run(detail, func(t *testing.T) {
-			s := newSprint(t)
-			s.endSprint(25, record.SprintEnd{Superstep: 1})
+			s := newFastPath(t)
+			s.endFastPath(25, record.FastPathEnd{Superstep: 1})
 			s.refused(report(s), record.Stale, "is lost")
 			s.runToRound(5)
 			s.wantRounds(record.Running, 4)
 			if got := s.loop().StoresBecause; got != cause {
 				t.Errorf("the loop stores because %q", got)
 			}
-			s.wantSprintFrom(26)
-			s.sprintToSuccess()
+			s.wantFastPathFrom(26)
+			s.runFastPathToSuccess()
 			s.wantLosses(1, cause+": "+detail)
 		})
 	}
@@ -594,22 +594,22 @@ func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 // A process that dies after an hour must not cost many hours of rounds in the log.
 func TestOtherLossesKeepNoRoundsInTheLog(t *testing.T) {
 	for shortage, next := range map[string]uint64{"": 3, "too large": 2 + record.RoundsAfterShortage} {
-		s := newSprint(t)
-		s.endSprint(25, record.SprintEnd{Superstep: 1})
+		s := newFastPath(t)
+		s.endFastPath(25, record.FastPathEnd{Superstep: 1})
 		c := s.reportIn("c0")
 		c.Status, c.Shortage = record.DraftLost, shortage
 		s.refused(c, record.Stale, "is lost")
-		s.wantSprintFrom(next)
+		s.wantFastPathFrom(next)
 	}
 }
 
-func TestFullMemoryDoesNotHoldUpTheReportOfASprint(t *testing.T) {
-	s := newSprint(t)
+func TestFullMemoryDoesNotHoldUpTheReportOfAFastPath(t *testing.T) {
+	s := newFastPath(t)
 	s.do(&record.SetMemory{Bytes: 1, Node: "n1"})
-	if !s.sprint().EndsWithRound {
+	if !s.fastPath().EndsWithRound {
 		t.Error("the sprint goes on")
 	}
-	s.endSprint(9, record.SprintEnd{Superstep: 1})
+	s.endFastPath(9, record.FastPathEnd{Superstep: 1})
 	if x := s.loop(); x.Cells == 0 {
 		t.Errorf("the loop is %+v", x)
 	}

@@ -12,19 +12,21 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// The task that reports a sprint runs no code. It sends the report of the member's last part, and
-// adds two things from all calls of that round: their vote, and the subtasks that no superstep has
-// delivered. If a call has failed, the task sends the report of that call instead.
+// The task that reports a fast-path run runs no code. It sends the report of the member's last
+// part, and adds two things from all calls of that round: their vote, and the subtasks that no
+// superstep has delivered. If a call has failed, the task sends the report of that call instead.
 //
-// The leader can end a sprint during a long call. The reporting task then waits for the rest of the
-// superstep, and stands in for the call: it counts as started, and its cancellation stops the call.
+// The leader can end a fast-path run during a long call. The reporting task then waits for the rest
+// of the superstep, and stands in for the call: it counts as started, and its cancellation stops
+// the call.
 
-// ReportsSprint reports whether the attempt only waits for the arguments of its messages, see StartReport.
-func (a *Attempt) ReportsSprint() bool { return a.reports != 0 }
+// ReportsFastPath reports whether the attempt only waits for the arguments of its messages, see
+// StartReport.
+func (a *Attempt) ReportsFastPath() bool { return a.reports != 0 }
 
 // awaitCalls follows the arrival of a reporting task.
 func (t *Tracker) awaitCalls(a *Attempt) {
-	m := a.Namespace.sprinter
+	m := a.Namespace.fastPathLeader
 	if m == nil || m.call == nil {
 		return
 	}
@@ -47,7 +49,7 @@ func (t *Tracker) stopCalls(a *Attempt) bool {
 	if a.reports == 0 {
 		return false
 	}
-	m := a.Namespace.sprinter
+	m := a.Namespace.fastPathLeader
 	if m == nil || m.reporter != a || m.call == nil {
 		return false
 	}
@@ -71,9 +73,9 @@ func (t *Tracker) followCancellation(m *member) {
 	}
 }
 
-// admitReport is admit for a task that reports a sprint.
+// admitReport is admit for a task that reports a fast-path run.
 func (t *Tracker) admitReport(a *Attempt) bool {
-	m := a.Namespace.sprinter
+	m := a.Namespace.fastPathLeader
 	cause := t.whyLost(a)
 	switch {
 	case m != nil && m.isReportedBy(a) && m.failed: // the failure has lost the draft, but a loss would hide the error
@@ -89,14 +91,14 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 	default:
 		t.endUnrun(a, t.takeReport(a))
 	}
-	if m != nil && m.ns.sprinter == m {
+	if m != nil && m.ns.fastPathLeader == m {
 		t.loseMember(m, "the sprint could not be reported")
 	}
 	return false
 }
 
 func (m *member) isReportedBy(a *Attempt) bool {
-	s := m.sprint
+	s := m.fastPath
 	return s.ended && s.number == a.reports && s.at.Round == a.Assign.Step.Round
 }
 
@@ -118,15 +120,16 @@ func sizeOfSubtasks(list []*api.Submit) (size int) {
 	return size
 }
 
-// takeReport returns the report of a reporting task, and takes its namespace out of the sprint.
+// takeReport returns the report of a reporting task, and takes its namespace out of the fast-path
+// run.
 func (t *Tracker) takeReport(a *Attempt) Report {
-	m := a.Namespace.sprinter
+	m := a.Namespace.fastPathLeader
 	m.joinFiles()
 	r := m.report
 	m.report = Report{}
-	t.leaveSprint(m)
+	t.leaveFastPath(m)
 	r.Usage = &api.Usage{Cpu: m.usage.Cpu, PeakMemory: m.usage.PeakMemory}
-	if m.sprint.unheard {
+	if m.fastPath.unheard {
 		m.notes.limit(maxReportedNoteBytes)
 		r.Notes = m.notes.all()
 	}
@@ -142,8 +145,9 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 // many bytes, or no arguments are left.
 type AttachFunc func(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
 
-// StartReport is Start for an attempt from Next that ReportsSprint. Its messages are too large for a report.
-// The caller must pass the result of complete to Finish. That function can take long, and needs no tracker.
+// StartReport is Start for an attempt from Next that ReportsFastPath. Its messages are too large
+// for a report. The caller must pass the result of complete to Finish. That function can take long,
+// and needs no tracker.
 func (t *Tracker) StartReport(a *Attempt, attach AttachFunc, now time.Time) (complete func() Report) {
 	t.Start(a, unstoppable{}, now)
 	r := t.takeReport(a)

@@ -10,21 +10,23 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file lets the loop of stretches.go sprint. The streams carry the batches and answers, and any of
-// them can be followed at once by a fault. The checks of that loop need not know about sprints.
+// This file lets the loop of stretches.go use the fast path. The streams carry the batches and
+// answers, and any of them can be followed at once by a fault. The checks of that loop need not
+// know about the fast path.
 
 const (
 	// piecesPerFault is the number of batches and answers of which one is followed by a fault.
 	piecesPerFault = 20
 	// longCallTime is more than the leader waits for a superstep.
 	longCallTime = 6 * time.Second
-	// handOverTime is the longest time for which a leader waits for its sprints, as in package dispatch.
+	// handOverTime is the longest time for which a leader waits for its fast-path runs, as in
+	// package dispatch.
 	handOverTime = 3 * time.Second
 )
 
-// preventSprints gives the queue of the loop a limit in a third of the plans, so that their stretches
-// stay in the log. No plan reaches that limit.
-func (d *planner) preventSprints() {
+// preventFastPaths gives the queue of the loop a limit in a third of the plans, so that their
+// stretches stay in the log. No plan reaches that limit.
+func (d *planner) preventFastPaths() {
 	if d.plan.Seed%3 == 1 {
 		d.add(Event{Do: doQueue, ID: record.DefaultQueue, Op: opLimit, N: 1000})
 	}
@@ -74,17 +76,17 @@ func (l *link) mayBreakSuperstep() {
 	})
 }
 
-// withoutSprints calls a function that ends a leadership. It first lets the sprints return to the log, as a
-// leader does that drains.
-func (w *world) withoutSprints(n *node, deadline time.Duration, end func()) {
+// withoutFastPaths calls a function that ends a leadership. It first lets the fast-path runs return
+// to the log, as a leader does that drains.
+func (w *world) withoutFastPaths(n *node, deadline time.Duration, end func()) {
 	if w.leader != n {
 		return
 	}
-	n.roster.HoldSprints(true)
+	n.roster.HoldFastPaths(true)
 	switch {
-	case !n.roster.RunsSprints():
+	case !n.roster.RunsFastPaths():
 	case w.now < deadline:
-		n.after(5*time.Millisecond, func() { w.withoutSprints(n, deadline, end) })
+		n.after(5*time.Millisecond, func() { w.withoutFastPaths(n, deadline, end) })
 		return
 	default:
 		w.hasHastyEnd = true
@@ -92,9 +94,9 @@ func (w *world) withoutSprints(n *node, deadline time.Duration, end func()) {
 	end()
 }
 
-// workOf returns the work of an attempt. A call of a sprint has no encoded one.
+// workOf returns the work of an attempt. A call of a fast-path run has no encoded one.
 func workOf(a *attempts.Attempt) work {
-	if a.InSprint {
+	if a.OnFastPath {
 		return readWork(mustMarshal(a.Work))
 	}
 	return readWork(a.Assign.Work)
@@ -102,33 +104,33 @@ func workOf(a *attempts.Attempt) work {
 
 // isLongCall reports whether an attempt outlasts the leader's patience with a superstep.
 func (x *execution) isLongCall() bool {
-	return x.InSprint && !x.worker.w.plan.undisturbed && hashOf("long "+x.Task)%300 == 0
+	return x.OnFastPath && !x.worker.w.plan.undisturbed && hashOf("long "+x.Task)%300 == 0
 }
 
 // stopsCallOf reports whether the worker is stopping the call for which a reporting task stands.
 func (k *worker) stopsCallOf(a *attempts.Attempt) bool {
 	for call := range k.stopping { // the order does not matter
-		if call.InSprint && call.Namespace == a.Namespace {
+		if call.OnFastPath && call.Namespace == a.Namespace {
 			return true
 		}
 	}
 	return false
 }
 
-// followSprint counts the sprints that have returned to the log.
-func (c *checker) followSprint(x *record.AdvanceSprint, r record.Result) {
+// followFastPath counts the fast-path runs that have returned to the log.
+func (c *checker) followFastPath(x *record.AdvanceFastPath, r record.Result) {
 	if r.Code != record.OK || x.End == nil {
 		return
 	}
-	c.w.stats.sprints++
+	c.w.stats.fastPaths++
 	if len(x.End.Unheard) > 0 {
 		c.w.stats.unheard++
 	}
 }
 
-// sprintersOn returns the number of a worker's namespaces that are in a running sprint.
-func (c *checker) sprintersOn(w *record.Worker) (count int) {
-	for _, v := range c.state.Sprints(0) {
+// fastPathMembersOn returns the number of a worker's namespaces that are on the fast path.
+func (c *checker) fastPathMembersOn(w *record.Worker) (count int) {
+	for _, v := range c.state.FastPaths(0) {
 		for _, name := range v.Group {
 			n := c.state.Namespace(name)
 			if !v.Ended && n != nil && n.Worker == w.ID && n.Incarnation == w.Incarnation {

@@ -13,15 +13,15 @@ import (
 	"farm/scheduler/since"
 )
 
-// A sharedFarm runs sprints as the leader and the workers do. Their calls take slots of which the state
-// knows nothing, and the log gets an entry only twice a second.
+// A sharedFarm drives the fast path as the leader and the workers do. Their calls take slots of
+// which the state knows nothing, and the log gets an entry only twice a second.
 
 const (
 	tellsEvery         = record.Second / 2
 	returnsSuperstepIn = 5 * record.Second
 )
 
-type playedSprint struct {
+type playedFastPath struct {
 	round, superstep       uint64
 	superstepBegan, toldAt int64
 	calls                  []*playedCall // of the superstep, until they end
@@ -34,16 +34,16 @@ type playedCall struct {
 	takes, arrived, ends int64 // ends is 0 while it waits
 }
 
-func (f *sharedFarm) playedSprints() (list []*playedSprint) {
-	for _, number := range slices.Sorted(maps.Keys(f.sprints)) {
-		list = append(list, f.sprints[number])
+func (f *sharedFarm) playedFastPaths() (list []*playedFastPath) {
+	for _, number := range slices.Sorted(maps.Keys(f.fastPaths)) {
+		list = append(list, f.fastPaths[number])
 	}
 	return list
 }
 
 // callsOn returns the calls of a worker in the order of their arrival.
 func (f *sharedFarm) callsOn(w *record.Worker) (calls []*playedCall) {
-	for _, p := range f.playedSprints() {
+	for _, p := range f.playedFastPaths() {
 		for _, c := range p.calls {
 			if c.on.ID == w.ID {
 				calls = append(calls, c)
@@ -54,9 +54,9 @@ func (f *sharedFarm) callsOn(w *record.Worker) (calls []*playedCall) {
 	return calls
 }
 
-func (f *sharedFarm) nextEventOfSprints() int64 {
+func (f *sharedFarm) nextEventOfFastPaths() int64 {
 	next := int64(math.MaxInt64)
-	for _, p := range f.sprints {
+	for _, p := range f.fastPaths {
 		next = min(next, p.superstepBegan+returnsSuperstepIn)
 		for _, c := range p.calls {
 			if c.ends != 0 {
@@ -69,42 +69,42 @@ func (f *sharedFarm) nextEventOfSprints() int64 {
 
 // roundOf returns the round that a loop runs, which the log may not know yet.
 func (f *sharedFarm) roundOf(x *loops.Step) uint64 {
-	if p := f.sprints[x.Stretch.Sprint.Number]; p != nil {
+	if p := f.fastPaths[x.Stretch.FastPath.Number]; p != nil {
 		return p.round
 	}
 	return x.Round
 }
 
-// leadSprints begins, continues and ends the sprints.
-func (f *sharedFarm) leadSprints() {
+// leadFastPaths begins, continues and ends the fast-path runs.
+func (f *sharedFarm) leadFastPaths() {
 	f.t.Helper()
-	for _, v := range f.state.Sprints(f.now) {
-		switch p := f.sprints[v.Number]; {
+	for _, v := range f.state.FastPaths(f.now) {
+		switch p := f.fastPaths[v.Number]; {
 		case v.Ended:
 		case v.Lost != "":
 			f.t.Fatal(v.Lost)
 		case p == nil:
-			f.sprints[v.Number] = &playedSprint{round: v.Round, toldAt: f.now}
+			f.fastPaths[v.Number] = &playedFastPath{round: v.Round, toldAt: f.now}
 			f.sendSuperstep(v)
 		default:
-			f.leadSprint(v, p)
+			f.leadFastPath(v, p)
 		}
 	}
 }
 
-func (f *sharedFarm) leadSprint(v record.SprintInfo, p *playedSprint) {
+func (f *sharedFarm) leadFastPath(v record.FastPathInfo, p *playedFastPath) {
 	f.t.Helper()
 	p.calls = slices.DeleteFunc(p.calls, func(c *playedCall) bool { return c.ends != 0 && c.ends <= f.now })
 	isLastRound := v.EndsWithRound || p.round >= v.Last || f.now >= v.Until
 	switch {
 	case len(p.calls) > 0 && f.now < p.superstepBegan+returnsSuperstepIn:
 	case len(p.calls) > 0, v.EndsWithSuperstep:
-		f.tell(v, &record.SprintEnd{Superstep: p.superstep})
+		f.tell(v, &record.FastPathEnd{Superstep: p.superstep})
 	case f.hasRing && p.superstep == 0:
 		p.superstep++
 		f.sendSuperstep(v)
 	case isLastRound:
-		f.tell(v, &record.SprintEnd{Superstep: p.superstep})
+		f.tell(v, &record.FastPathEnd{Superstep: p.superstep})
 	default:
 		p.round, p.superstep = p.round+1, 0
 		f.sendSuperstep(v)
@@ -114,8 +114,8 @@ func (f *sharedFarm) leadSprint(v record.SprintInfo, p *playedSprint) {
 	}
 }
 
-func (f *sharedFarm) sendSuperstep(v record.SprintInfo) {
-	p, takes := f.sprints[v.Number], f.takes[v.Loop]
+func (f *sharedFarm) sendSuperstep(v record.FastPathInfo) {
+	p, takes := f.fastPaths[v.Number], f.takes[v.Loop]
 	if p.superstep > 0 {
 		takes = millisecond
 	}
@@ -126,31 +126,32 @@ func (f *sharedFarm) sendSuperstep(v record.SprintInfo) {
 	}
 }
 
-// tell writes the round of a sprint into the log, and its end unless that is nil.
-func (f *sharedFarm) tell(v record.SprintInfo, end *record.SprintEnd) {
+// tell writes the round of a fast-path run into the log, and its end unless that is nil.
+func (f *sharedFarm) tell(v record.FastPathInfo, end *record.FastPathEnd) {
 	f.t.Helper()
-	p := f.sprints[v.Number]
+	p := f.fastPaths[v.Number]
 	p.toldAt = f.now
 	f.wait(0)
-	f.do(&record.AdvanceSprint{Loop: v.Loop, Sprint: v.Number, Serial: v.Told + 1, Round: p.round, End: end})
+	f.do(&record.AdvanceFastPath{Loop: v.Loop, FastPath: v.Number, Serial: v.Told + 1, Round: p.round, End: end})
 	if end != nil {
-		delete(f.sprints, v.Number)
+		delete(f.fastPaths, v.Number)
 	}
 }
 
-// endSprints returns the present supersteps to the log.
-func (f *sharedFarm) endSprints() {
+// endFastPaths returns the present supersteps to the log.
+func (f *sharedFarm) endFastPaths() {
 	f.t.Helper()
-	f.leadSprints()
-	for _, v := range f.state.Sprints(f.now) {
-		if p := f.sprints[v.Number]; p != nil {
-			f.tell(v, &record.SprintEnd{Superstep: p.superstep})
+	f.leadFastPaths()
+	for _, v := range f.state.FastPaths(f.now) {
+		if p := f.fastPaths[v.Number]; p != nil {
+			f.tell(v, &record.FastPathEnd{Superstep: p.superstep})
 		}
 	}
 }
 
-// sprintsIn lets some time pass, and returns the numbers of the stretches and sprints that the loop "l" begins.
-func (f *sharedFarm) sprintsIn(duration int64) (stretches, sprints int) {
+// runFastPathIn lets some time pass, and returns the numbers of the stretches and fast-path runs
+// that the loop "l" begins.
+func (f *sharedFarm) runFastPathIn(duration int64) (stretches, fastPaths int) {
 	f.t.Helper()
 	for end := f.now + duration; f.now < end; {
 		before := f.state.steps.Open["l"].Stretch
@@ -159,24 +160,24 @@ func (f *sharedFarm) sprintsIn(duration int64) (stretches, sprints int) {
 		if h.Number != before.Number {
 			stretches++
 		}
-		if h.Sprint.Number != before.Sprint.Number && h.Sprint.Number != 0 {
-			sprints++
+		if h.FastPath.Number != before.FastPath.Number && h.FastPath.Number != 0 {
+			fastPaths++
 		}
 	}
-	return stretches, sprints
+	return stretches, fastPaths
 }
 
 func (f *sharedFarm) wantStretchesIn(duration int64, want int) {
 	f.t.Helper()
-	if stretches, sprints := f.sprintsIn(duration); stretches != want || sprints != want {
-		f.t.Errorf("the loop has begun %d stretches and %d sprints, want %d", stretches, sprints, want)
+	if stretches, fastPaths := f.runFastPathIn(duration); stretches != want || fastPaths != want {
+		f.t.Errorf("the loop has begun %d stretches and %d sprints, want %d", stretches, fastPaths, want)
 	}
-	if len(f.sprints) != 1 {
-		f.t.Errorf("%d loops sprint", len(f.sprints))
+	if len(f.fastPaths) != 1 {
+		f.t.Errorf("%d loops sprint", len(f.fastPaths))
 	}
 }
 
-func TestSprintStoresOnceForEachChange(t *testing.T) {
+func TestFastPathStoresOnceForEachChange(t *testing.T) {
 	for name, x := range map[string]struct {
 		priority  int32
 		stretches int
@@ -187,7 +188,7 @@ func TestSprintStoresOnceForEachChange(t *testing.T) {
 		"equal priority": {0, 1, "00001111", "00221133"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := beginLoop(t, simulation{members: 8, every: hour, sprints: true})
+			f := beginLoop(t, simulation{members: 8, every: hour, fastPaths: true})
 			f.wantStretchesIn(2*loops.SpreadAfter, 0)
 			f.wantKept(4)
 			f.openMap(40, 4*record.Second, x.priority, nil)
@@ -200,9 +201,9 @@ func TestSprintStoresOnceForEachChange(t *testing.T) {
 	}
 }
 
-func TestSprintSpreadsToJoiningWorkers(t *testing.T) {
+func TestFastPathSpreadsToJoiningWorkers(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 1)
-	f.openLoop("l", simulation{members: 6, every: hour, sprints: true}, 0)
+	f.openLoop("l", simulation{members: 6, every: hour, fastPaths: true}, 0)
 	f.run(record.Second)
 	f.join("w1", 1)
 	f.join("w2", 1)
@@ -224,15 +225,15 @@ func TestLongCallsKeepTheirSeats(t *testing.T) {
 	})
 }
 
-func TestSprintLeavesEvenItsShareToAHigherPriority(t *testing.T) {
-	f := beginLoop(t, simulation{members: 2, every: hour, sprints: true})
+func TestFastPathLeavesEvenItsShareToAHigherPriority(t *testing.T) {
+	f := beginLoop(t, simulation{members: 2, every: hour, fastPaths: true})
 	f.openMap(8, hour, 1, nil)
 	f.run(record.Second)
 	f.wantRunning("map", 4)
 	f.wantStored(19)
 }
 
-func TestSprintKeepsItsWorkersBusy(t *testing.T) {
+func TestFastPathKeepsItsWorkersBusy(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 2, 4)
 	wantBusy := func(want string) {
 		t.Helper()
@@ -243,7 +244,7 @@ func TestSprintKeepsItsWorkersBusy(t *testing.T) {
 			f.reload()
 		}
 	}
-	f.openLoop("l", simulation{members: 3, every: hour, sprints: true}, 0)
+	f.openLoop("l", simulation{members: 3, every: hour, fastPaths: true}, 0)
 	f.run(record.Second)
 	f.wantLayout("110")
 	wantBusy("1 2")

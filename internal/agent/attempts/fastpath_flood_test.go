@@ -22,7 +22,7 @@ func TestFloodOfLettersFailsTheRound(t *testing.T) {
 		"one too many":  {first: many("c0", superstep.MaxReceived), second: many("c0", 1), want: superstep.Failure},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := sprinting(t)
+			w := onFastPath(t)
 			w.endCall(w.startCall(), c.first)
 			w.endCall(w.startCall(), c.second)
 			if a := w.takeAnswer(); a.Exit != c.want {

@@ -13,28 +13,28 @@ import (
 )
 
 // The folder n1 of the archive of release 0.11 and its backup contain the same farm. Its queue
-// "later" is paused. Its node was killed in a sprint of a loop that kept its slots, while two jobs
-// and another loop took turns with that loop.
+// "later" is paused. Its node was killed on the fast path of a loop that kept its slots, while two
+// jobs and another loop took turns with that loop.
 const (
-	storedSprintsFolder = "testdata/stored/0.11-wal.tar.gz"
-	storedSprintsBackup = "testdata/stored/0.11-plain.backup"
+	storedFastPathsFolder = "testdata/stored/0.11-wal.tar.gz"
+	storedFastPathsBackup = "testdata/stored/0.11-plain.backup"
 	// killedRounds is the length of the killed loop.
 	killedRounds = 400
 )
 
 // The current farm opens the data folder of release 0.11, and continues its loops, jobs and schedule.
-func TestStoredSprints(t *testing.T) {
+func TestStoredFastPaths(t *testing.T) {
 	tier.Gate(t)
-	farm := unpackWithSecret(t, storedSprintsFolder)
+	farm := unpackWithSecret(t, storedFastPathsFolder)
 	farm.mustRun(t, "verify", "n1")
-	checkStoredSprints(t, farm)
+	checkStoredFastPaths(t, farm)
 }
 
 // The current farm does the same with the backup of that release.
-func TestStoredSprintsInABackup(t *testing.T) {
+func TestStoredFastPathsInABackup(t *testing.T) {
 	tier.Gate(t)
-	farm := unpackWithSecret(t, storedSprintsFolder) // it has the secret and the sources
-	backup, err := filepath.Abs(storedSprintsBackup)
+	farm := unpackWithSecret(t, storedFastPathsFolder) // it has the secret and the sources
+	backup, err := filepath.Abs(storedFastPathsBackup)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,11 +42,11 @@ func TestStoredSprintsInABackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	farm.mustRun(t, "restore", "--data", "n1", "--keep-tokens", backup)
-	checkStoredSprints(t, farm)
+	checkStoredFastPaths(t, farm)
 }
 
-// checkStoredSprints starts the node n1 twice, and moves its clock in between.
-func checkStoredSprints(t *testing.T, stopped *dev) {
+// checkStoredFastPaths starts the node n1 twice, and moves its clock in between.
+func checkStoredFastPaths(t *testing.T, stopped *dev) {
 	start := func(t *testing.T) *dev {
 		farm := startNode(t, stopped.dir, stopped.env, "--data", "n1", "--slots", "4")
 		farm.mustRun(t, "restore", "--unpause") // it can come from a backup

@@ -10,7 +10,7 @@ import (
 )
 
 // Attacher is an executor that can move the arguments of messages into chunks. The agent needs one
-// for the messages that a sprint has not delivered, whichever executor has sent them.
+// for the messages that a fast-path run has not delivered, whichever executor has sent them.
 type Attacher interface {
 	// Attach is an attempts.AttachFunc. The agent does not hold the lock.
 	Attach(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
@@ -20,9 +20,9 @@ func refuseToAttach([]*api.Submit, int) ([]chunk.Chunk, error) {
 	return nil, errors.New("this worker cannot attach arguments")
 }
 
-// reportSprint completes the report of a sprint with large messages. It takes a slot, because it
-// hashes their arguments. The caller must hold the lock.
-func (g *Agent) reportSprint(a *attempts.Attempt) {
+// reportFastPath completes the report of a fast-path run with large messages. It takes a slot,
+// because it hashes their arguments. The caller must hold the lock.
+func (g *Agent) reportFastPath(a *attempts.Attempt) {
 	complete := g.tracker.StartReport(a, g.attach, time.Now())
 	g.running++
 	g.loops.Go(func() {

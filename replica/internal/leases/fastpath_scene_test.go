@@ -12,26 +12,26 @@ import (
 	"farm/scheduler/record"
 )
 
-// sprintScene is a leader with the loop "l" of nine rounds. Its members c0, c1 and c2 are on the
-// workers w0, w1 and w2, and its first sprint has sent the first superstep of round 2. The tests
-// answer for the workers.
-type sprintScene struct {
+// fastPathScene is a leader with the loop "l" of nine rounds. Its members c0, c1 and c2 are on the
+// workers w0, w1 and w2, and its first fast-path run has sent the first superstep of round 2. The
+// tests answer for the workers.
+type fastPathScene struct {
 	*leader
-	workers  [3]*sprintWorker
+	workers  [3]*fastPathWorker
 	number   uint64
 	commands []record.Command // proposed, and not applied yet
 }
 
-// sprintWorker records the batches on a stream, and the tasks that report a sprint.
-type sprintWorker struct {
+// fastPathWorker records the batches on a stream, and the tasks that report a fast-path run.
+type fastPathWorker struct {
 	session *Session
 	joiner  superstep.Joiner
 	sent    []string
 }
 
-func (w *sprintWorker) End(error) {}
+func (w *fastPathWorker) End(error) {}
 
-func (w *sprintWorker) Push(i *api.Instruction) {
+func (w *fastPathWorker) Push(i *api.Instruction) {
 	if i.GetAssign().GetStep().GetReportsSprint() != 0 {
 		w.sent = append(w.sent, "report")
 	}
@@ -54,8 +54,8 @@ func (w *sprintWorker) Push(i *api.Instruction) {
 }
 
 // newOpeningScene returns the scene just before the opening tasks succeed.
-func newOpeningScene(t *testing.T) *sprintScene {
-	s := &sprintScene{leader: newLeader(t)}
+func newOpeningScene(t *testing.T) *fastPathScene {
+	s := &fastPathScene{leader: newLeader(t)}
 	s.s.Advance(s.now.UnixNano())
 	for i := range s.workers {
 		name := fmt.Sprint("w", i)
@@ -68,16 +68,16 @@ func newOpeningScene(t *testing.T) *sprintScene {
 	return s
 }
 
-func newSprintScene(t *testing.T) *sprintScene {
+func newFastPathScene(t *testing.T) *fastPathScene {
 	s := newOpeningScene(t)
 	s.succeed()
 	s.wantSent("run 2.0 c0 | run 2.0 c1 | run 2.0 c2")
 	return s
 }
 
-func (s *sprintScene) connect(i int) {
+func (s *fastPathScene) connect(i int) {
 	s.t.Helper()
-	w := &sprintWorker{}
+	w := &fastPathWorker{}
 	var err error
 	if w.session, err = s.r.Open(s.s, &api.Hello{Worker: fmt.Sprint("w", i), Incarnation: 1}, w, s.now); err != nil {
 		s.t.Fatal(err)
@@ -86,12 +86,12 @@ func (s *sprintScene) connect(i int) {
 }
 
 // succeed lets the present task of each member succeed.
-func (s *sprintScene) succeed() {
+func (s *fastPathScene) succeed() {
 	s.t.Helper()
 	for i := range s.workers {
 		t := s.s.Head(fmt.Sprint("c", i))
 		d := s.s.DraftOf(t)
-		s.number = max(s.number, d.OpensSprint)
+		s.number = max(s.number, d.OpensFastPath)
 		s.step(&record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: fmt.Sprint("w", i), Incarnation: 1, Status: record.Success, Epoch: t.Epoch,
 			BaseVersion: s.s.Namespace(t.Namespace).Version, Stretch: d.Stretch, Draft: d.Count, Duration: int64(time.Second / 2)})
 	}
@@ -106,18 +106,18 @@ func letters(words string) (list []superstep.Letter) {
 }
 
 // pieces returns an answer as it travels. It names the present superstep, unless it has another.
-func (s *sprintScene) pieces(a superstep.Answer) (list []*api.WavePiece) {
-	if p := s.r.sprints.byNumber[s.number]; p != nil && a.Round == 0 {
+func (s *fastPathScene) pieces(a superstep.Answer) (list []*api.WavePiece) {
+	if p := s.r.fastPaths.byNumber[s.number]; p != nil && a.Round == 0 {
 		a.Place = p.place
 	}
-	a.Sprint = s.number
+	a.FastPath = s.number
 	for data, rest := range superstep.Pieces(a.Encode()) {
 		list = append(list, &api.WavePiece{Data: data, Rest: rest})
 	}
 	return list
 }
 
-func (s *sprintScene) receive(worker int, pieces ...*api.WavePiece) {
+func (s *fastPathScene) receive(worker int, pieces ...*api.WavePiece) {
 	s.t.Helper()
 	commands, err := s.r.ReceivePieces(s.workers[worker].session, pieces, s.now, new(sync.Mutex))
 	if err != nil {
@@ -126,51 +126,51 @@ func (s *sprintScene) receive(worker int, pieces ...*api.WavePiece) {
 	s.commands = append(s.commands, commands...)
 }
 
-func (s *sprintScene) answer(worker int, a superstep.Answer) {
+func (s *fastPathScene) answer(worker int, a superstep.Answer) {
 	s.t.Helper()
 	s.receive(worker, s.pieces(a)...)
 }
 
 // answerAll answers for all workers. Only w0 has something to say.
-func (s *sprintScene) answerAll(a superstep.Answer) {
+func (s *fastPathScene) answerAll(a superstep.Answer) {
 	s.t.Helper()
 	s.answer(0, a)
 	s.answer(1, superstep.Answer{})
 	s.answer(2, superstep.Answer{})
 }
 
-// review keeps the commands of sprints. The workers are never silent.
-func (s *sprintScene) review() {
+// review keeps the commands of the fast path. The workers are never silent.
+func (s *fastPathScene) review() {
 	for _, w := range s.workers {
 		w.session.RecordMessage(&api.FromWorker{}, s.now)
 	}
 	for _, c := range s.r.Review(s.s, s.now, s.now.UnixNano()) {
-		if _, isOfSprint := c.(*record.AdvanceSprint); isOfSprint {
+		if _, isOfFastPath := c.(*record.AdvanceFastPath); isOfFastPath {
 			s.commands = append(s.commands, c)
 		}
 	}
 }
 
-func (s *sprintScene) wait(d time.Duration) {
+func (s *fastPathScene) wait(d time.Duration) {
 	s.now = s.now.Add(d)
 	s.review()
 }
 
 // commit applies the proposed commands and those that follow from them, and returns the last one.
-func (s *sprintScene) commit() (last *record.AdvanceSprint) {
+func (s *fastPathScene) commit() (last *record.AdvanceFastPath) {
 	for len(s.commands) > 0 {
-		last, s.commands = s.commands[0].(*record.AdvanceSprint), s.commands[1:]
+		last, s.commands = s.commands[0].(*record.AdvanceFastPath), s.commands[1:]
 		s.s.Advance(s.now.UnixNano())
 		s.s.Step(last)
 		s.r.SendEffects(s.s, s.s.Effects())
 		s.r.Reviewed(last, nil)
-		s.commands = append(s.commands, s.r.SprintCommands()...)
+		s.commands = append(s.commands, s.r.FastPathCommands()...)
 	}
 	return last
 }
 
 // takeSent describes the new batches and reporting tasks of the three workers.
-func (s *sprintScene) takeSent() string {
+func (s *fastPathScene) takeSent() string {
 	var texts []string
 	for _, w := range s.workers {
 		texts, w.sent = append(texts, strings.Join(w.sent, ", ")), nil
@@ -178,15 +178,16 @@ func (s *sprintScene) takeSent() string {
 	return strings.Join(strings.Fields(strings.Join(texts, " | ")), " ")
 }
 
-func (s *sprintScene) wantSent(want string) {
+func (s *fastPathScene) wantSent(want string) {
 	s.t.Helper()
 	if got := s.takeSent(); got != want {
 		s.t.Fatalf("the workers have got %q, want %q", got, want)
 	}
 }
 
-// wantEnd checks that the log gets the end of the sprint, and that the workers then hear it. The numbers name the unheard ones.
-func (s *sprintScene) wantEnd(place, unheard string) *record.SprintEnd {
+// wantEnd checks that the log gets the end of the fast-path run, and that the workers then hear it.
+// The numbers name the unheard ones.
+func (s *fastPathScene) wantEnd(place, unheard string) *record.FastPathEnd {
 	s.t.Helper()
 	if sent := s.takeSent(); strings.Contains(sent, "end") {
 		s.t.Fatalf("the workers have got %q before the log", sent)
@@ -209,7 +210,7 @@ func (s *sprintScene) wantEnd(place, unheard string) *record.SprintEnd {
 	return c.End
 }
 
-func (s *sprintScene) wantLoss(cause string) {
+func (s *fastPathScene) wantLoss(cause string) {
 	s.t.Helper()
 	s.commit()
 	if x := s.s.StepInfo("l", nil); x.Losses != 1 || !strings.Contains(x.LastLoss, cause) {
@@ -218,16 +219,16 @@ func (s *sprintScene) wantLoss(cause string) {
 	s.wantNoMemory()
 }
 
-func (s *sprintScene) wantNoMemory() {
+func (s *fastPathScene) wantNoMemory() {
 	s.t.Helper()
 	s.review()
-	if t := s.r.sprints; t.used != 0 || t.byNumber[s.number] != nil {
+	if t := s.r.fastPaths; t.used != 0 || t.byNumber[s.number] != nil {
 		s.t.Fatalf("the sprints still have %d bytes: %v", t.used, t.byNumber)
 	}
 }
 
 // changeLeader lets the same Roster begin anew, as another node would.
-func (s *sprintScene) changeLeader() {
+func (s *fastPathScene) changeLeader() {
 	s.commands = nil
 	s.r.Lead(true, s.now)
 	s.review()

@@ -2,14 +2,15 @@ package leases
 
 import "farm/internal/work/superstep"
 
-// The leader counts the memory of all sprints together: the pieces of answers that are arriving,
-// the decoded answers, their letters until the next superstep is answered, one encoding of each
-// batch, and the notes that wait for the log. What does not fit ends its sprint, and loses nothing.
-// An answer names its size in its first piece, so the leader can skip it without storing it.
+// The leader counts the memory of all fast-path runs together: the pieces of answers that are
+// arriving, the decoded answers, their letters until the next superstep is answered, one encoding
+// of each batch, and the notes that wait for the log. What does not fit ends its fast-path run, and
+// loses nothing. An answer names its size in its first piece, so the leader can skip it without
+// storing it.
 
 const (
-	// sprintMemory is the bound for all sprints.
-	sprintMemory = 256 << 20
+	// fastPathMemory is the bound for all fast-path runs.
+	fastPathMemory = 256 << 20
 	// answerRoom is superstep.Batch.Room.
 	answerRoom = 64 << 20
 	// maxAnswer is the size of the largest valid answer.
@@ -18,11 +19,11 @@ const (
 	routedLetterBytes = 176
 )
 
-// sprintAccount counts that memory.
-type sprintAccount struct{ used, limit int }
+// fastPathAccount counts that memory.
+type fastPathAccount struct{ used, limit int }
 
 // reserve reports whether some bytes fit into the account. If so, it adds them to the account and to the given counter.
-func (m *sprintAccount) reserve(part *int, bytes int) bool {
+func (m *fastPathAccount) reserve(part *int, bytes int) bool {
 	if bytes > m.limit-m.used {
 		return false
 	}
@@ -32,7 +33,7 @@ func (m *sprintAccount) reserve(part *int, bytes int) bool {
 }
 
 // release takes the bytes of a counter out of the account, and resets the counter.
-func (m *sprintAccount) release(part *int) {
+func (m *fastPathAccount) release(part *int) {
 	m.used -= *part
 	*part = 0
 }

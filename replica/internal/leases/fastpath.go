@@ -8,23 +8,23 @@ import (
 	"farm/scheduler/record"
 )
 
-// In a sprint, the rounds of a loop run outside the log (scheduler/internal/loops/fastpath.go). The
-// leader is then a barrier and a switch: for each superstep it sends one batch to each worker with
-// calls, awaits one answer from each, and sorts their letters into the next batches. It runs no
-// rule of tasks. Whatever is unusual ends the sprint, and the log continues from its last
-// superstep.
+// On the fast path, the rounds of a loop run outside the log
+// (scheduler/internal/loops/fastpath.go). The leader is then a barrier and a switch: for each
+// superstep it sends one batch to each worker with calls, awaits one answer from each, and sorts
+// their letters into the next batches. It runs no rule of tasks. Whatever is unusual ends the
+// fast-path run, and the log continues from its last superstep.
 //
 // The leader never has the only copy of a letter. The sender's worker keeps each letter until it
-// gets the batch of a later superstep. If the sprint ends first, that worker submits the letter to
-// the log. So the leader can end a sprint at any moment, and drop its own copies. It does that when
-// a call hangs, when a stream breaks, or when its memory is full.
+// gets the batch of a later superstep. If the fast-path run ends first, that worker submits the
+// letter to the log. So the leader can end a fast-path run at any moment, and drop its own copies.
+// It does that when a call hangs, when a stream breaks, or when its memory is full.
 //
-//	sprint.go          the supersteps of one sprint
-//	sprint_answer.go   answers arrive in pieces
-//	sprint_log.go      the commands for the log
-//	sprint_memory.go   the bound on the memory of all sprints
-//	sprint_table.go    sprints follow the state
-//	sprint_stream.go   batches on the stream of a worker
+//	fastpath.go         the supersteps of one fast-path run
+//	fastpath_answer.go  answers arrive in pieces
+//	fastpath_log.go     the commands for the log
+//	fastpath_memory.go  the bound on the memory of all fast-path runs
+//	fastpath_table.go   fast-path runs follow the state
+//	fastpath_stream.go  batches on the stream of a worker
 
 const (
 	// longSuperstep is the time after which a superstep returns to the log, where people can see
@@ -36,27 +36,27 @@ const (
 	// their workers. A larger superstep returns to the log, whose limits stop an exchange that
 	// grows without end.
 	maxSuperstepLetters = 500_000
-	// lastSuperstep is the last superstep that a sprint runs in one round. The log then refuses a
-	// longer chain of messages.
+	// lastSuperstep is the last superstep that the fast path runs in one round. The log then
+	// refuses a longer chain of messages.
 	lastSuperstep = record.MaxMessageDepth - 1
 )
 
-// sprintStage is the progress of a sprint on this leader.
-type sprintStage byte
+// fastPathStage is the progress of a fast-path run on this leader.
+type fastPathStage byte
 
 const (
-	awaitingWorkers   sprintStage = iota // no superstep has begun, because a holder has no session
-	inSuperstep                          // answers are missing
-	betweenSupersteps                    // the next superstep waits until the log has taken some notes
-	ending                               // the end or the loss is on its way to the log
-	ended                                // the log has it
+	awaitingWorkers   fastPathStage = iota // no superstep has begun, because a holder has no session
+	inSuperstep                            // answers are missing
+	betweenSupersteps                      // the next superstep waits until the log has taken some notes
+	ending                                 // the end or the loss is on its way to the log
+	ended                                  // the log has it
 )
 
-// sprint is the leader's side of a sprint.
-type sprint struct {
-	record.SprintInfo // from the last look at the state
-	table             *sprintTable
-	stage             sprintStage
+// fastPath is the leader's side of a fast-path run.
+type fastPath struct {
+	record.FastPathInfo // from the last look at the state
+	table               *fastPathTable
+	stage               fastPathStage
 
 	holders  []*holder
 	holderOf []*holder // by position
@@ -65,17 +65,17 @@ type sprint struct {
 	place                      superstep.Place
 	roundBegan, superstepBegan time.Time
 	awaited                    int            // answers
-	exit                       superstep.Exit // the strongest reason to end the sprint so far
+	exit                       superstep.Exit // the strongest reason to end the fast-path run so far
 
-	// sprintTable.used includes these bytes.
+	// fastPathTable.used includes these bytes.
 	sentBytes     int // for the batches of this superstep
 	receivedBytes int // for its answers
 
-	news    sprintNews
+	news    fastPathNews
 	toldEnd map[*Session]bool
 }
 
-// holder is a worker with members of a sprint.
+// holder is a worker with members of a fast-path run.
 type holder struct {
 	worker      string
 	incarnation uint64
@@ -88,10 +88,10 @@ type holder struct {
 	letters      []superstep.Letter // for its next batch
 }
 
-func (p *sprint) isRunning() bool { return p.stage == inSuperstep || p.stage == betweenSupersteps }
+func (p *fastPath) isRunning() bool { return p.stage == inSuperstep || p.stage == betweenSupersteps }
 
 // begin starts the first superstep, unless a holder has no session yet.
-func (p *sprint) begin(s *scheduler.State, now time.Time) {
+func (p *fastPath) begin(s *scheduler.State, now time.Time) {
 	p.holders, p.holderOf, p.byWorker = nil, make([]*holder, len(p.Group)), map[string]*holder{}
 	for position, name := range p.Group {
 		n := s.Namespace(name)
@@ -111,7 +111,7 @@ func (p *sprint) begin(s *scheduler.State, now time.Time) {
 
 // sendSuperstep starts the present superstep on the workers that have calls in it. A worker without
 // a stream gets its batch when it connects.
-func (p *sprint) sendSuperstep(now time.Time) {
+func (p *fastPath) sendSuperstep(now time.Time) {
 	p.stage, p.superstepBegan = inSuperstep, now
 	for _, h := range p.holders {
 		if p.place.Superstep > 0 && h.local == 0 && len(h.letters) == 0 {
@@ -130,13 +130,14 @@ func (p *sprint) sendSuperstep(now time.Time) {
 	}
 }
 
-// awaits reports whether the sprint lacks the answer of a holder to a superstep.
-func (p *sprint) awaits(h *holder, place superstep.Place) bool {
+// awaits reports whether the fast-path run lacks the answer of a holder to a superstep.
+func (p *fastPath) awaits(h *holder, place superstep.Place) bool {
 	return p.stage == inSuperstep && h.isAwaited && place == p.place
 }
 
-// takeAnswer continues the sprint with an awaited answer. size is the memory of that answer in bytes.
-func (p *sprint) takeAnswer(h *holder, a *superstep.Answer, size int, now time.Time) {
+// takeAnswer continues the fast-path run with an awaited answer. size is the memory of that answer
+// in bytes.
+func (p *fastPath) takeAnswer(h *holder, a *superstep.Answer, size int, now time.Time) {
 	if !p.isValid(h, a) {
 		p.lose("worker " + h.worker + " has sent an invalid answer")
 		return
@@ -162,15 +163,15 @@ func (p *sprint) takeAnswer(h *holder, a *superstep.Answer, size int, now time.T
 	}
 }
 
-// refuseAnswer ends the sprint in its present superstep, because the memory has no space for an
-// answer.
-func (p *sprint) refuseAnswer(now time.Time) {
+// refuseAnswer ends the fast-path run in its present superstep, because the memory has no space for
+// an answer.
+func (p *fastPath) refuseAnswer(now time.Time) {
 	p.exit = max(p.exit, superstep.FullSuperstep)
 	p.end(now)
 }
 
 // isValid reports whether all letters, notes and votes in an answer come from the members on its worker.
-func (p *sprint) isValid(h *holder, a *superstep.Answer) bool {
+func (p *fastPath) isValid(h *holder, a *superstep.Answer) bool {
 	isInGroup := func(position int) bool { return position >= 0 && position < len(p.holderOf) }
 	isOwn := func(position int) bool { return isInGroup(position) && p.holderOf[position] == h }
 	for i := range a.Letters {
@@ -187,8 +188,8 @@ func (p *sprint) isValid(h *holder, a *superstep.Answer) bool {
 }
 
 // endSuperstep follows the last answer of a superstep with the next superstep, the next round, or
-// the end of the sprint.
-func (p *sprint) endSuperstep(now time.Time) {
+// the end of the fast-path run.
+func (p *fastPath) endSuperstep(now time.Time) {
 	p.stage = betweenSupersteps
 	p.table.release(&p.sentBytes)
 	var votes, letters uint64
@@ -221,14 +222,14 @@ func (p *sprint) endSuperstep(now time.Time) {
 	p.sendSuperstep(now)
 }
 
-// isDue reports whether the present round must be the last one of the sprint.
-func (p *sprint) isDue(now time.Time) bool {
+// isDue reports whether the present round must be the last one of the fast-path run.
+func (p *fastPath) isDue(now time.Time) bool {
 	return p.EndsWithRound || p.place.Round >= p.Last || p.table.logTimeAt(now) >= p.Until
 }
 
-// checkSuperstep ends a superstep that takes too long, and continues a sprint that waits for the
-// log.
-func (p *sprint) checkSuperstep(now time.Time) {
+// checkSuperstep ends a superstep that takes too long, and continues a fast-path run that waits for
+// the log.
+func (p *fastPath) checkSuperstep(now time.Time) {
 	limit := longSuperstep
 	if p.table.isHeld {
 		limit = heldSuperstep
@@ -243,8 +244,8 @@ func (p *sprint) checkSuperstep(now time.Time) {
 
 // end gives the present superstep back to the log. The workers learn that from their reporting
 // tasks.
-func (p *sprint) end(now time.Time) {
-	e := &record.SprintEnd{Superstep: p.place.Superstep, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == superstep.FullSuperstep}
+func (p *fastPath) end(now time.Time) {
+	e := &record.FastPathEnd{Superstep: p.place.Superstep, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == superstep.FullSuperstep}
 	for _, h := range p.holders {
 		if h.unheard != nil {
 			e.Unheard = append(e.Unheard, h.worker)
@@ -258,8 +259,8 @@ func (p *sprint) end(now time.Time) {
 	p.stage, p.news.end = ending, e
 }
 
-// lose asks the log to drop the stretch, unless the sprint has already ended.
-func (p *sprint) lose(cause string) {
+// lose asks the log to drop the stretch, unless the fast-path run has already ended.
+func (p *fastPath) lose(cause string) {
 	if p.stage < ending {
 		p.stage, p.news.lost = ending, cause
 	}

@@ -30,7 +30,7 @@ func (c *sentCounts) reset() { *c = sentCounts{} }
 // That failure drops the round, so the later calls of the superstep fail too if they send anything.
 // The earlier messages go, because a report with so many would lose the stretch, and hide the
 // error.
-func (s *sprint) refuseFlood(r *Report) {
+func (s *fastPath) refuseFlood(r *Report) {
 	c := &s.sent
 	if c.refusal == "" {
 		c.refusal = c.add(r.Submits, s.members)

@@ -9,7 +9,7 @@ import (
 	"farm/internal/work/superstep"
 )
 
-func TestReportOfASprintHasTheFilesOfAllCalls(t *testing.T) {
+func TestReportOfAFastPathHasTheFilesOfAllCalls(t *testing.T) {
 	held := 0
 	creating := func(name, text string) func(*Report) {
 		return func(r *Report) {
@@ -19,7 +19,7 @@ func TestReportOfASprintHasTheFilesOfAllCalls(t *testing.T) {
 			r.Outcome.FileNames = bundle.HashOfNames(r.FileEntries)
 		}
 	}
-	w := sprinting(t)
+	w := onFastPath(t)
 	w.runParts(creating("a", "(part)"))
 	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f"), letterTo(0, "f")))
 	for _, edit := range []func(*Report){creating("b", "(first)"), creating("b", "(second)"), creating("c", "(third)")} {
@@ -28,7 +28,7 @@ func TestReportOfASprintHasTheFilesOfAllCalls(t *testing.T) {
 	if a := w.takeAnswer(); a.Exit != superstep.AfterRound {
 		t.Errorf("the exit is %d", a.Exit)
 	}
-	m := w.namespaces["c0"].sprinter
+	m := w.namespaces["c0"].fastPathLeader
 	m.joinFiles()
 	if content, err := io.ReadAll(m.report.Files); err != nil || !strings.HasSuffix(string(content), "(part)(second)(third)") {
 		t.Errorf("the bundle is %q (%v)", content, err)

@@ -17,7 +17,7 @@ import (
 )
 
 func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	s.answer(0, superstep.Answer{Letters: letters("01a 02b 01c")})
 	s.answer(2, superstep.Answer{Letters: letters("21d")})
 	s.wantSent("| |")
@@ -29,8 +29,8 @@ func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
 	s.now = s.now.Add(tellEvery - 1)
 	s.answer(2, superstep.Answer{Delivered: 1})
 	s.wantSent("run 3.0 | run 3.0 | run 3.0")
-	if len(s.commands) > 0 || s.r.sprints.used > 100 {
-		t.Fatalf("it has %d bytes, and proposes %+v", s.r.sprints.used, s.commands)
+	if len(s.commands) > 0 || s.r.fastPaths.used > 100 {
+		t.Fatalf("it has %d bytes, and proposes %+v", s.r.fastPaths.used, s.commands)
 	}
 	s.wait(1)
 	if c := s.commit(); c.Round != 3 || c.Letters != 5 || c.Slowest != int64(tellEvery-1) {
@@ -42,28 +42,28 @@ func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
 	}
 }
 
-func TestSprintEndsWithItsRound(t *testing.T) {
-	order := func(c record.Command) func(*sprintScene) superstep.Answer {
-		return func(s *sprintScene) superstep.Answer {
+func TestFastPathEndsWithItsRound(t *testing.T) {
+	order := func(c record.Command) func(*fastPathScene) superstep.Answer {
+		return func(s *fastPathScene) superstep.Answer {
 			s.step(c)
 			s.review()
 			return superstep.Answer{}
 		}
 	}
-	for name, cause := range map[string]func(*sprintScene) superstep.Answer{
+	for name, cause := range map[string]func(*fastPathScene) superstep.Answer{
 		"stop":       order(&record.ChangeStep{ID: "l", Change: record.StopStep}),
 		"drain":      order(&record.DrainWorker{Worker: "w1", Drain: true}),
 		"other work": order(&record.Submit{ID: "read", Namespace: "c1", Kind: record.Run}),
 		"last round": order(&record.OpenStep{ID: "l", Group: []string{"c0", "c1", "c2"}, Rounds: 2, StoreEvery: int64(time.Minute),
 			Task: &record.Submit{Kind: record.Run}}),
-		"wish of a worker": func(*sprintScene) superstep.Answer { return superstep.Answer{Exit: superstep.AfterRound} },
-		"interval": func(s *sprintScene) superstep.Answer {
+		"wish of a worker": func(*fastPathScene) superstep.Answer { return superstep.Answer{Exit: superstep.AfterRound} },
+		"interval": func(s *fastPathScene) superstep.Answer {
 			s.now = s.now.Add(time.Minute) // without a review or a log entry
 			return superstep.Answer{}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSprintScene(t)
+			s := newFastPathScene(t)
 			a := cause(s)
 			a.Letters = letters("01a")
 			s.answerAll(a)
@@ -74,8 +74,8 @@ func TestSprintEndsWithItsRound(t *testing.T) {
 	}
 }
 
-func TestOnlyAllVotesOfOneRoundEndASprint(t *testing.T) {
-	s := newSprintScene(t)
+func TestOnlyAllVotesOfOneRoundEndAFastPath(t *testing.T) {
+	s := newFastPathScene(t)
 	s.answerAll(superstep.Answer{Votes: 1})
 	s.answer(0, superstep.Answer{})
 	s.answer(1, superstep.Answer{Votes: 1})
@@ -87,12 +87,12 @@ func TestOnlyAllVotesOfOneRoundEndASprint(t *testing.T) {
 	s.wantEnd("4.1", "")
 }
 
-func TestSprintEndsWithItsSuperstep(t *testing.T) {
+func TestFastPathEndsWithItsSuperstep(t *testing.T) {
 	large := superstep.Letter{To: 1, Inputs: [][]byte{make([]byte, 600<<10)}}
 	broadcast := []superstep.Letter{large, {To: 2, Inputs: large.Inputs}}
-	limit := func(bytes int) func(*sprintScene) { return func(s *sprintScene) { s.r.sprints.limit = bytes } }
+	limit := func(bytes int) func(*fastPathScene) { return func(s *fastPathScene) { s.r.fastPaths.limit = bytes } }
 	for name, row := range map[string]struct {
-		prepare func(*sprintScene)
+		prepare func(*fastPathScene)
 		answer  superstep.Answer // the last one, of w0
 		unheard string
 		isFull  bool
@@ -102,8 +102,8 @@ func TestSprintEndsWithItsSuperstep(t *testing.T) {
 		"full answer":   {answer: superstep.Answer{Exit: superstep.FullSuperstep}, unheard: "0", isFull: true},
 		"many letters":  {answer: superstep.Answer{Local: maxSuperstepLetters}, isFull: true},
 		"absurd count":  {answer: superstep.Answer{Local: 1<<64 - 1}, isFull: true},
-		"hand-over":     {prepare: func(s *sprintScene) { s.r.HoldSprints(true) }},
-		"limit of a queue": {prepare: func(s *sprintScene) {
+		"hand-over":     {prepare: func(s *fastPathScene) { s.r.HoldFastPaths(true) }},
+		"limit of a queue": {prepare: func(s *fastPathScene) {
 			s.step(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))})
 			s.review()
 		}},
@@ -111,7 +111,7 @@ func TestSprintEndsWithItsSuperstep(t *testing.T) {
 		"no memory for its copies": {prepare: limit(1500 << 10), answer: superstep.Answer{Letters: broadcast}, isFull: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSprintScene(t)
+			s := newFastPathScene(t)
 			s.answer(1, superstep.Answer{Letters: letters("12a")})
 			s.answer(2, superstep.Answer{})
 			if row.prepare != nil {
@@ -127,9 +127,9 @@ func TestSprintEndsWithItsSuperstep(t *testing.T) {
 }
 
 func TestEndlessExchangeReturnsToTheLog(t *testing.T) {
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	s.answerAll(superstep.Answer{Local: 1})
-	s.r.sprints.byNumber[s.number].place.Superstep = lastSuperstep - 1
+	s.r.fastPaths.byNumber[s.number].place.Superstep = lastSuperstep - 1
 	s.answer(0, superstep.Answer{Local: 1})
 	s.answer(0, superstep.Answer{Local: 1})
 	s.wantEnd(fmt.Sprint("2.", record.MaxMessageDepth-1), "")
@@ -138,7 +138,7 @@ func TestEndlessExchangeReturnsToTheLog(t *testing.T) {
 // Each superstep is short, so without this rule the round would have no task that a person could
 // cancel.
 func TestLongRoundOfAStoppedLoopReturnsToTheLog(t *testing.T) {
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	s.answerAll(superstep.Answer{Local: 1})
 	for range 2 {
 		s.wait(longSuperstep - 1)
@@ -157,7 +157,7 @@ func noteWith(text string) superstep.Note {
 }
 
 // output returns the first letter of each entry in the journal.
-func (s *sprintScene) output() (text string) {
+func (s *fastPathScene) output() (text string) {
 	for q := (record.JournalQuery{Output: true}); ; {
 		j := s.s.Journal("l", nil, q)
 		for _, e := range j.Output {
@@ -172,11 +172,11 @@ func (s *sprintScene) output() (text string) {
 
 func TestLongSuperstepReturnsToTheLog(t *testing.T) {
 	for isHeld, limit := range map[bool]time.Duration{false: longSuperstep, true: heldSuperstep} {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		s.wait(limit - 1)
 		s.answerAll(superstep.Answer{Letters: letters("01a 02b")})
 		s.answer(2, superstep.Answer{})
-		s.r.HoldSprints(isHeld)
+		s.r.HoldFastPaths(isHeld)
 		s.wait(limit - 1)
 		if c := s.commit(); c != nil && c.End != nil {
 			t.Fatal("it ends early")
@@ -191,14 +191,14 @@ func TestLongSuperstepReturnsToTheLog(t *testing.T) {
 }
 
 func TestAnswerBeyondTheMemoryIsSkippedFromItsFirstPiece(t *testing.T) {
-	s := newSprintScene(t)
-	s.r.sprints.limit = 4 << 20
+	s := newFastPathScene(t)
+	s.r.fastPaths.limit = 4 << 20
 	body := [][]byte{make([]byte, 5<<19)}
 	first := s.pieces(superstep.Answer{Letters: []superstep.Letter{{From: 0, To: 2, Inputs: body}}})
 	second := s.pieces(superstep.Answer{Letters: []superstep.Letter{{From: 1, To: 2, Inputs: body}}})
 	s.receive(0, first[0])
 	s.receive(1, second[0])
-	if used := s.r.sprints.used; used < len(body[0]) || used > 3<<20 || s.r.sprints.byNumber[s.number].isRunning() {
+	if used := s.r.fastPaths.used; used < len(body[0]) || used > 3<<20 || s.r.fastPaths.byNumber[s.number].isRunning() {
 		t.Errorf("it counts %d bytes, or the sprint goes on", used)
 	}
 	s.receive(1, second[1:]...)
@@ -212,21 +212,21 @@ func TestAnswerBeyondTheMemoryIsSkippedFromItsFirstPiece(t *testing.T) {
 
 func TestLettersCountUntilTheirReceiversHaveAnswered(t *testing.T) {
 	const size = 3 << 20
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	s.answerAll(superstep.Answer{Letters: []superstep.Letter{{To: 1, Call: "a", Inputs: [][]byte{make([]byte, size)}}}})
 	s.wantSent("| run 2.1 a |")
-	if used := s.r.sprints.used; used < 2*size || used > 2*size+1000 {
+	if used := s.r.fastPaths.used; used < 2*size || used > 2*size+1000 {
 		t.Errorf("it counts %d bytes for the answer and the batch", used)
 	}
 	s.answer(1, superstep.Answer{})
-	if used := s.r.sprints.used; used != 0 {
+	if used := s.r.fastPaths.used; used != 0 {
 		t.Errorf("it counts %d bytes after the round", used)
 	}
 }
 
 func TestInvalidPiecesEndTheStream(t *testing.T) {
 	for _, piece := range []*api.WavePiece{nil, {Data: []byte{1}}, {Data: []byte{1}, Rest: 1 << 63}} {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		if _, err := s.r.ReceivePieces(s.workers[0].session, []*api.WavePiece{piece}, s.now, new(sync.Mutex)); err == nil {
 			t.Errorf("%v is accepted", piece)
 		}
@@ -252,7 +252,7 @@ func TestDoubtfulAnswerLosesTheStretch(t *testing.T) {
 		"too many voters": {[]superstep.Answer{{Votes: 2}}, invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSprintScene(t)
+			s := newFastPathScene(t)
 			for _, a := range row.answers {
 				s.answer(0, a)
 			}
@@ -262,8 +262,8 @@ func TestDoubtfulAnswerLosesTheStretch(t *testing.T) {
 	}
 }
 
-func TestLostWorkerLosesTheSprint(t *testing.T) {
-	s := newSprintScene(t)
+func TestLostWorkerLosesTheFastPath(t *testing.T) {
+	s := newFastPathScene(t)
 	s.step(&record.WorkerLost{Worker: "w1", Incarnation: 1})
 	s.review()
 	s.wantLoss("c1 was lost")
@@ -271,7 +271,7 @@ func TestLostWorkerLosesTheSprint(t *testing.T) {
 
 func TestFailedReportAbandonsTheCallsOfOtherWorkers(t *testing.T) {
 	for _, hasNewLeader := range []bool{false, true} {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		s.wait(longSuperstep)
 		s.commit()
 		if hasNewLeader {
@@ -287,7 +287,7 @@ func TestFailedReportAbandonsTheCallsOfOtherWorkers(t *testing.T) {
 }
 
 func TestEachStreamHearsTheEndOnce(t *testing.T) {
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	s.answerAll(superstep.Answer{Exit: superstep.AfterRound})
 	s.commit()
 	s.takeSent()
@@ -298,7 +298,7 @@ func TestEachStreamHearsTheEndOnce(t *testing.T) {
 
 func TestBrokenStreamCostsNoRound(t *testing.T) {
 	t.Run("between two batches", func(t *testing.T) {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		s.answer(0, superstep.Answer{})
 		old := s.workers[0]
 		s.connect(0)
@@ -310,7 +310,7 @@ func TestBrokenStreamCostsNoRound(t *testing.T) {
 		s.wantSent("run 3.0 | run 3.0 | run 3.0")
 	})
 	t.Run("before a batch", func(t *testing.T) {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		s.answer(1, superstep.Answer{})
 		s.workers[1].session.StreamBroke(s.now)
 		s.answer(0, superstep.Answer{Letters: letters("01a")})
@@ -322,7 +322,7 @@ func TestBrokenStreamCostsNoRound(t *testing.T) {
 		s.wantEnd("2.1", "1")
 	})
 	t.Run("after the end", func(t *testing.T) {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		s.answer(0, superstep.Answer{})
 		s.wait(longSuperstep)
 		s.commit()
@@ -333,9 +333,9 @@ func TestBrokenStreamCostsNoRound(t *testing.T) {
 	})
 }
 
-func TestNewLeaderMeetsASprint(t *testing.T) {
+func TestNewLeaderMeetsAFastPath(t *testing.T) {
 	t.Run("with progress", func(t *testing.T) {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		s.answerAll(superstep.Answer{})
 		s.wait(tellEvery)
 		s.commit()
@@ -344,7 +344,7 @@ func TestNewLeaderMeetsASprint(t *testing.T) {
 		s.wantLoss("the leader has changed")
 	})
 	t.Run("after its end", func(t *testing.T) {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		s.answerAll(superstep.Answer{Exit: superstep.OtherSubtask})
 		s.commit()
 		s.changeLeader()
@@ -352,11 +352,11 @@ func TestNewLeaderMeetsASprint(t *testing.T) {
 	})
 	t.Run("before its first wave", func(t *testing.T) {
 		s := newOpeningScene(t)
-		s.r.HoldSprints(true)
+		s.r.HoldFastPaths(true)
 		s.succeed()
 		s.wait(longSuperstep)
 		s.wantSent("| |")
-		if s.r.RunsSprints() || len(s.commands) > 0 {
+		if s.r.RunsFastPaths() || len(s.commands) > 0 {
 			t.Fatalf("the leader cannot hand over, and proposes %v", s.commands)
 		}
 		s.changeLeader()
@@ -365,20 +365,20 @@ func TestNewLeaderMeetsASprint(t *testing.T) {
 }
 
 func TestHandOverWaitsUntilTheLogHasTheEnd(t *testing.T) {
-	s := newSprintScene(t)
-	s.r.HoldSprints(true)
-	before := s.r.RunsSprints()
+	s := newFastPathScene(t)
+	s.r.HoldFastPaths(true)
+	before := s.r.RunsFastPaths()
 	s.answerAll(superstep.Answer{})
-	proposed := s.r.RunsSprints()
+	proposed := s.r.RunsFastPaths()
 	s.commit()
-	if after := s.r.RunsSprints(); !before || !proposed || after {
+	if after := s.r.RunsFastPaths(); !before || !proposed || after {
 		t.Errorf("RunsSprints returns %v, %v and %v", before, proposed, after)
 	}
 }
 
 func TestCommandIsRepeatedAfterAnError(t *testing.T) {
 	for _, isApplied := range []bool{false, true} {
-		s := newSprintScene(t)
+		s := newFastPathScene(t)
 		s.answerAll(superstep.Answer{Notes: []superstep.Note{noteWith("a")}})
 		s.wait(tellEvery)
 		c := s.commands[0]
@@ -400,7 +400,7 @@ func TestCommandIsRepeatedAfterAnError(t *testing.T) {
 }
 
 func TestSuperstepsWaitForTheLogToTakeTheirOutput(t *testing.T) {
-	s := newSprintScene(t)
+	s := newFastPathScene(t)
 	var notes []superstep.Note
 	for _, letter := range "abcdef" {
 		notes = append(notes, noteWith(strings.Repeat(string(letter), 200<<10)))
@@ -408,7 +408,7 @@ func TestSuperstepsWaitForTheLogToTakeTheirOutput(t *testing.T) {
 	s.answerAll(superstep.Answer{Notes: notes})
 	s.review()
 	s.wantSent("| |")
-	if c := s.commands[0].(*record.AdvanceSprint); len(s.commands) != 1 || len(c.Notes) != 1 {
+	if c := s.commands[0].(*record.AdvanceFastPath); len(s.commands) != 1 || len(c.Notes) != 1 {
 		t.Fatalf("it proposes %d commands, and the first has %d notes", len(s.commands), len(c.Notes))
 	}
 	s.commit()

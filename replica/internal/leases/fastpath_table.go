@@ -1,0 +1,145 @@
+package leases
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"farm/internal/work/superstep"
+	"farm/scheduler"
+	"farm/scheduler/record"
+)
+
+// Only the leader knows the present superstep of a fast-path run, so a new leader cannot continue
+// it. A leader that hands over therefore first ends its active fast-path runs. Their loops open new
+// fast-path runs, but this leader sends them no superstep. The next leader finds these fast-path
+// runs in the state, sees no progress, and starts them.
+//
+// After a crash, the state can also show no progress although some supersteps have run. The workers
+// then refuse the first superstep of the new leader, and the stretch is lost.
+
+// fastPathTable has the fast-path runs of one leadership.
+type fastPathTable struct {
+	fastPathAccount
+	sessions map[string]*Session // shared with the Roster
+	byNumber map[uint64]*fastPath
+	isHeld   bool
+
+	now     time.Time // of the newest event
+	zero    time.Time // a moment whose log time is logTime
+	logTime int64
+}
+
+func newFastPathTable(sessions map[string]*Session, now time.Time) *fastPathTable {
+	return &fastPathTable{fastPathAccount: fastPathAccount{limit: fastPathMemory}, sessions: sessions, byNumber: map[uint64]*fastPath{}, now: now, zero: now}
+}
+
+func (t *fastPathTable) logTimeAt(now time.Time) int64 { return t.logTime + int64(now.Sub(t.zero)) }
+
+// sessionOf returns the session of a holder whose stream is open, or nil.
+func (t *fastPathTable) sessionOf(h *holder) *Session {
+	x := t.sessions[h.worker]
+	if x == nil || x.incarnation != h.incarnation || !x.brokenSince.IsZero() {
+		return nil
+	}
+	return x
+}
+
+// all returns the fast-path runs by their numbers.
+func (t *fastPathTable) all() (list []*fastPath) {
+	for _, number := range slices.Sorted(maps.Keys(t.byNumber)) {
+		list = append(list, t.byNumber[number])
+	}
+	return list
+}
+
+// follow compares the table with the state. It begins new fast-path runs, updates running ones, and
+// forgets the rest.
+func (t *fastPathTable) follow(s *scheduler.State) {
+	inState := map[uint64]bool{}
+	for _, info := range s.FastPaths(t.logTimeAt(t.now)) {
+		inState[info.Number] = true
+		p := t.find(info.Number)
+		p.FastPathInfo = info
+		if p.stage == awaitingWorkers {
+			p.place = superstep.Place{FastPath: info.Number, Round: info.Round}
+			p.news.serial, p.news.round, p.news.toldAt = info.Told, info.Round, t.now
+		}
+		switch {
+		case info.Ended:
+			p.stage = ended
+		case info.Lost != "":
+			p.lose(info.Lost)
+		case p.stage != awaitingWorkers:
+		case info.Told > 0:
+			p.lose("the leader has changed")
+		case !t.isHeld:
+			p.begin(s, t.now)
+		}
+	}
+	for number, p := range t.byNumber { // the order does not matter
+		if !inState[number] {
+			t.forget(p)
+		}
+	}
+}
+
+// find returns the fast-path run with a number, which it adds if necessary.
+func (t *fastPathTable) find(number uint64) *fastPath {
+	if t.byNumber[number] == nil {
+		t.byNumber[number] = &fastPath{table: t, toldEnd: map[*Session]bool{}}
+	}
+	return t.byNumber[number]
+}
+
+func (t *fastPathTable) forget(p *fastPath) {
+	t.release(&p.sentBytes)
+	t.release(&p.receivedBytes)
+	t.release(&p.news.noteBytes)
+	delete(t.byNumber, p.Number)
+}
+
+// drop tells the workers of a fast-path run that its stretch is lost.
+func (t *fastPathTable) drop(number uint64) {
+	p := t.byNumber[number]
+	if p == nil {
+		return
+	}
+	for _, worker := range slices.Sorted(maps.Keys(t.sessions)) {
+		if x := t.sessions[worker]; p.byWorker[worker] != nil || p.toldEnd[x] {
+			x.sendBatch(&superstep.Batch{Place: superstep.Place{FastPath: number}, Order: superstep.Abandon})
+		}
+	}
+	t.forget(p)
+}
+
+// review is the part of Review for fast-path runs.
+func (t *fastPathTable) review(s *scheduler.State, now time.Time, logTime int64) []record.Command {
+	t.now, t.zero, t.logTime = now, now, logTime
+	t.follow(s)
+	return t.advance()
+}
+
+func (t *fastPathTable) advance() (out []record.Command) {
+	for _, p := range t.all() {
+		p.checkSuperstep(t.now)
+		if c := p.nextCommand(t.now); c != nil {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// FastPathCommands is the part of Review that can follow the success of a fast-path run's command
+// at once. It lets a fast-path run with much output go on without waiting for the next review.
+func (r *Roster) FastPathCommands() []record.Command { return r.fastPaths.advance() }
+
+// HoldFastPaths ends each fast-path run after its present superstep, and lets no new fast-path run
+// begin. A call with false ends the hold, and so does a change of the leadership.
+func (r *Roster) HoldFastPaths(hold bool) { r.fastPaths.isHeld = hold }
+
+// RunsFastPaths reports whether the end of this leadership would lose the rounds of a fast-path
+// run.
+func (r *Roster) RunsFastPaths() bool {
+	return slices.ContainsFunc(r.fastPaths.all(), func(p *fastPath) bool { return p.isRunning() || p.stage == ending })
+}
