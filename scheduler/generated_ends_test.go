@@ -52,7 +52,7 @@ func (w *lossWatch) follow(h *history, e *event) {
 func TestGeneratedPlannedEndsCostNoRound(t *testing.T) {
 	only := &subject{name: "planned ends", isPure: true,
 		features: []string{"loop", "stop a loop", "continued loop", "submit", "message", "resources", "prepared namespaces", "small portions",
-			fastPaths, "early end of a sprint", defaultInterval},
+			fastPaths, "early end of a sprint", defaultStoreEvery},
 		frequent: []string{"run rounds", "store now and then", "shared entry", "drain a holder", "leave after the store", "join a worker"}}
 	var watch lossWatch
 	for seed := range seeds.Range(25, 200) {

@@ -326,10 +326,10 @@ func TestGeneratedLoopAlwaysGivesTheSameVariables(t *testing.T) {
 	disturbances := []string{"start a worker", "lose a worker", "silence a worker", "awaited stretch", "return attempts", "drain a worker",
 		"lost draft", "outdated draft", "shortage of a worker", "new leader", "repeated report", "failure", "undraftable code"}
 	about := &subject{name: "one loop", isPure: true,
-		features: slices.Concat(disturbances, []string{fastPaths, "early end of a sprint", "short attempt", "small portions", "shared entry", defaultInterval}),
+		features: slices.Concat(disturbances, []string{fastPaths, "early end of a sprint", "short attempt", "small portions", "shared entry", defaultStoreEvery}),
 		frequent: []string{"run rounds", "model loop", "store now and then"}}
 	for seed := range seeds.Range(2, 20) {
-		for _, lacking := range [][]string{nil, {fastPaths}, {"store now and then"}, {"store now and then", defaultInterval}, disturbances} {
+		for _, lacking := range [][]string{nil, {fastPaths}, {"store now and then"}, {"store now and then", defaultStoreEvery}, disturbances} {
 			h := newHistory(newPlanAbout(about, seed).without(lacking...), NewestLevel)
 			h.guard(h.finishModelLoop)
 			if len(h.faults) > 0 {

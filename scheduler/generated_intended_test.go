@@ -21,7 +21,7 @@ var openLevel = levelChange{
 	}, {
 		reason:     "a loop has stretches by default, and keeps their rounds until they are stored",
 		transcript: "defaultstretches",
-		needs:      "loop, run rounds, " + defaultInterval,
+		needs:      "loop, run rounds, " + defaultStoreEvery,
 		occurs:     opensLoopWithStretches,
 	}, {
 		reason:     "a stopping loop gives up a round for which the farm has no worker",
@@ -49,7 +49,7 @@ var openLevel = levelChange{
 		needs:      "remove a namespace, submit, delay",
 		occurs:     removesBesideTimers,
 	}},
-	avoided: []string{defaultInterval, "store now and then", "model loop", "run rounds", "step in a loop", "few kept tasks", "keep"},
+	avoided: []string{defaultStoreEvery, "store now and then", "model loop", "run rounds", "step in a loop", "few kept tasks", "keep"},
 }
 
 // losesFailedSubtask reports whether a failed subtask outside a job has expired, or counts for a small limit.

@@ -23,7 +23,7 @@ const (
 var steeringSubject = subject{
 	name: "steering",
 	features: []string{"loop", "stop a loop", "step", "set", "message", "resumption", "prepared namespaces", "failure", "killed client",
-		"slow client", "lose a worker", "small portions", "busy entry", defaultInterval, "effect in a round", "model loop"},
+		"slow client", "lose a worker", "small portions", "busy entry", defaultStoreEvery, "effect in a round", "model loop"},
 	frequent: []string{"run rounds", "shared entry"},
 	actions: []action{
 		{setGroup, 3, onRunningLoop((*history).setGroup)},
@@ -242,11 +242,11 @@ func TestGeneratedSteering(t *testing.T) {
 func TestGeneratedSteeringKeepsRoundsWhole(t *testing.T) {
 	about := &subject{name: "one steered loop", isPure: true,
 		features: []string{cutRound, requestStores, "start a worker", "lose a worker", "lost draft", "new leader", "failure", "killed client",
-			"slow client", "earlier level", fastPaths, "early end of a sprint", "small portions", "busy entry", "shared entry", defaultInterval},
+			"slow client", "earlier level", fastPaths, "early end of a sprint", "small portions", "busy entry", "shared entry", defaultStoreEvery},
 		frequent: []string{"run rounds", "model loop", "store now and then", setGroup, "step in a loop"}}
 	var hidden, changes int
 	for seed := range seeds.Range(3, 60) {
-		for _, lacking := range [][]string{nil, {fastPaths}, {"store now and then", fastPaths}, {"store now and then", defaultInterval}} {
+		for _, lacking := range [][]string{nil, {fastPaths}, {"store now and then", fastPaths}, {"store now and then", defaultStoreEvery}} {
 			p := newPlanAbout(about, seed).without(lacking...)
 			p.script = (*history).finishModelLoop
 			h := p.play()

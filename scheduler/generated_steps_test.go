@@ -179,13 +179,14 @@ func (h *history) runLoop(id string) bool {
 	return h.request(c)
 }
 
-// defaultInterval is the feature without which a loop that lacks StoreEvery asks for ordinary rounds.
-const defaultInterval = "default interval"
+// defaultStoreEvery is the feature without which a loop that lacks StoreEvery asks for ordinary
+// rounds.
+const defaultStoreEvery = "default interval"
 
 // chooseRounds completes the command of a loop, and reports whether that loop can have stretches. Any stated
 // limit of losses prevents them, also the usual one.
 func (h *history) chooseRounds(c *OpenStep) (hasStretches bool) {
-	if c.StoreEvery != 0 || h.uses(defaultInterval, 1) {
+	if c.StoreEvery != 0 || h.uses(defaultStoreEvery, 1) {
 		return true
 	}
 	if o := c.Task.Options; o.FailAfterLosses <= 0 {

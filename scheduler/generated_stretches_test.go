@@ -16,7 +16,7 @@ var stretchSubject = subject{
 	name: "stretches",
 	features: []string{"loop", "run rounds", "stop a loop", "submit", "message", "resumption", "prepared namespaces", "failure",
 		"lost draft", "outdated draft", "shortage of a worker", "lose a worker", "awaited stretch", "leave after the store", "small portions",
-		defaultInterval, "effect in a round", "undraftable code"},
+		defaultStoreEvery, "effect in a round", "undraftable code"},
 	frequent: []string{"store now and then", "shared entry"},
 	actions:  []action{{"run rounds", 14, (*history).runRounds}},
 }
@@ -353,7 +353,7 @@ func (k *watchedStretch) hasEnded(h *history) bool {
 // Timers, requests, chosen IDs and removals meet stretches, their stores and their losses.
 func TestGeneratedEffectsOfStretches(t *testing.T) {
 	about := &subject{name: "effects of stretches", without: []string{"model loop"},
-		features: []string{"loop", defaultInterval, fastPaths, "lost draft", "lose a worker", "failure", "resumption", "subtasks", "object removes itself"},
+		features: []string{"loop", defaultStoreEvery, fastPaths, "lost draft", "lose a worker", "failure", "resumption", "subtasks", "object removes itself"},
 		frequent: []string{"run rounds", "objects", "effect in a round", "request", "named timer", "subtask with an ID"}}
 	if playStretches(t, about, seeds.Range(20, 300)).effects == 0 && HasUsualSeed() {
 		t.Error("no store has had a timer or a reply")

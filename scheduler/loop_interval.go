@@ -294,7 +294,7 @@ func (s *State) advanceCommit(x *loops.Step) {
 	s.releaseMembers(x)
 	h.Enter(record.Closed)
 	if h.Pace.Since != 0 {
-		h.AdaptInterval(s.Clock - h.Pace.Since)
+		h.AdaptStoreEvery(s.Clock - h.Pace.Since)
 	}
 	x.MeasureStore(s.moment())
 	h.Pace.StopClock(s.Clock, &h.Pace.Store)

@@ -57,7 +57,7 @@ func (s *State) beginStep(c *record.OpenStep, old *loops.Step) record.Result {
 	x.By, x.Began, x.Rounds = s.access.Actor, s.Clock, c.Rounds
 	x.Stretch.Cadence.HasDefault = x.IsLoop() && s.Level >= since.DefaultStretches
 	if x.IsLoop() {
-		x.Stretch.SetInterval(c.StoreEvery, c.Task, s.Level)
+		x.Stretch.SetStoreEvery(c.StoreEvery, c.Task, s.Level)
 	}
 	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.SpaceForStep(x)); r.Code != record.OK {
 		return r
@@ -156,8 +156,8 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	s.steps.Reopen(x, s.Clock)
 	loops.MarkResets(&s.namespaces, x)
 	recordsLoss := s.Level >= since.LastingArguments && s.Level < since.LentToMessages
-	if losesInterval := x.Stretch.StatedInterval() != 0 && c.StoreEvery == 0; losesInterval && recordsLoss {
-		x.HadInterval = true
+	if losesStoreEvery := x.Stretch.StatedStoreEvery() != 0 && c.StoreEvery == 0; losesStoreEvery && recordsLoss {
+		x.HadStoreEvery = true
 	}
 	x.Rounds, x.Stopping = c.Rounds, false
 	if s.Level >= since.RestartedScripts {
@@ -170,7 +170,7 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 		x.BeginResume(s.Order)
 		x.Stretch.ForgetCode()
 	}
-	x.Stretch.SetInterval(c.StoreEvery, x.Task, s.Level)
+	x.Stretch.SetStoreEvery(c.StoreEvery, x.Task, s.Level)
 	return record.Result{Code: record.OK}
 }
 
@@ -449,7 +449,7 @@ func (s *State) RetryOfLoop(id, by string) (*record.OpenStep, record.Result) {
 		return nil, record.Refuse(record.Conflict, "loop %s has been stopped for so long that farm has released its program and files: "+
 			"repeat its command with --id %[1]s", id)
 	}
-	c := &record.OpenStep{ID: id, Group: x.Group, Resume: true, Rounds: x.Rounds, Task: x.Task.AsStepTask(), StoreEvery: x.Stretch.StatedInterval()}
+	c := &record.OpenStep{ID: id, Group: x.Group, Resume: true, Rounds: x.Rounds, Task: x.Task.AsStepTask(), StoreEvery: x.Stretch.StatedStoreEvery()}
 	return c, record.Result{Code: record.OK}
 }
 

@@ -350,10 +350,10 @@ func TestReasonsToEndAFastPath(t *testing.T) {
 
 func TestFastPathKnowsItsLastRoundAndItsTime(t *testing.T) {
 	s := newFastPath(t)
-	if v := s.fastPath(); v.Last != fastPathLoopRounds || v.Until != s.now+interval {
+	if v := s.fastPath(); v.Last != fastPathLoopRounds || v.Until != s.now+storeEvery {
 		t.Errorf("the sprint is %+v at %d", v, s.now)
 	}
-	s.wait(interval)
+	s.wait(storeEvery)
 	s.endFastPath(9, record.FastPathEnd{Superstep: 1})
 	s.wantFastPathFrom(10)
 	s.wantRounds(record.Running, 9)

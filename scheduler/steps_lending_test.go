@@ -38,7 +38,7 @@ func (s *scene) lentIn(namespace string) *api.Work {
 }
 
 func TestLoopLendsItsArgumentsAndKeepsFiles(t *testing.T) {
-	forEachCase(t, map[string]int64{"ordinary rounds": 0, "stretches": interval}, func(t *testing.T, s *stretchScene, every int64) {
+	forEachCase(t, map[string]int64{"ordinary rounds": 0, "stretches": storeEvery}, func(t *testing.T, s *stretchScene, every int64) {
 		args := map[string]string{"dt": "1", "n": "2"}
 		c := loopOf(9, false)
 		c.StoreEvery, c.Task.Body = every, encodedWork(t, &api.Work{Source: "part", Args: args, KeepFiles: true, KeepFailedFiles: true})

@@ -9,7 +9,7 @@ import (
 
 // forBothKindsOfRounds runs a test with a loop that stores each round, and with one that has stretches.
 func forBothKindsOfRounds(t *testing.T, test func(s *stretchScene, loop *record.OpenStep)) {
-	for name, every := range map[string]int64{"ordinary rounds": 1, "stretches": interval} {
+	for name, every := range map[string]int64{"ordinary rounds": 1, "stretches": storeEvery} {
 		t.Run(name, func(t *testing.T) {
 			s := newStretchSceneOfLevel(t, since.CutRounds)
 			loop := loopOf(9, false)
@@ -31,7 +31,7 @@ func ordinaryLoop() *record.OpenStep {
 
 // stateAfterCut returns the state of a loop of forBothKindsOfRounds after the cut of a round that has started.
 func stateAfterCut(loop *record.OpenStep) record.TaskState {
-	if loop.StoreEvery == interval {
+	if loop.StoreEvery == storeEvery {
 		return record.Cancelled
 	}
 	return record.Failed

@@ -56,7 +56,7 @@ func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
 
 func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
-		s.do(&record.OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: interval, Task: &record.Submit{Kind: record.Run, Body: []byte("k")}})
+		s.do(&record.OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: storeEvery, Task: &record.Submit{Kind: record.Run, Body: []byte("k")}})
 		s.runIn("c0")
 		s.do(stretchedLoop(9, false))
 		s.runIn(trio...) // the parts of round 1

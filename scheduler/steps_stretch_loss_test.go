@@ -18,7 +18,7 @@ func TestStoreOfAnotherDraftIsALoss(t *testing.T) {
 	}, func(_ *testing.T, s *stretchScene, spoil func(*record.Complete, uint64)) {
 		s.beginInRound(5)
 		earlier := s.state.DraftOf(s.state.Head("c0")).Stretch
-		s.wait(interval)
+		s.wait(storeEvery)
 		s.runToRound(9)
 		s.runToStore()
 		s.runIn("c0", "c1")

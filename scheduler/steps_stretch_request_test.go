@@ -187,7 +187,7 @@ func TestStorePassesWhatHasComeMeanwhile(t *testing.T) {
 
 func TestLoopStoresBeforeTheTokenOfItsWorkerExpires(t *testing.T) {
 	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
-		const lifetime = interval / 2
+		const lifetime = storeEvery / 2
 		s.replaceWorkerByMachine(lifetime)
 		s.beginInRound(5)
 		s.waitAsShortRounds(lifetime - record.Second)

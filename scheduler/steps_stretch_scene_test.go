@@ -45,8 +45,8 @@ type keptDraft struct {
 	fastPathsFrom         uint64 // round
 }
 
-// interval is the StoreEvery of stretchedLoop. The clock of a scene moves only when a test waits.
-const interval = 60 * record.Second
+// storeEvery is the StoreEvery of stretchedLoop. The clock of a scene moves only when a test waits.
+const storeEvery = 60 * record.Second
 
 // onEachLevel runs a test at each feature level that has stretches. If a level changes a rule, the
 // test of that rule chooses its expectation by s.state.Level.
@@ -110,7 +110,7 @@ func (s *stretchScene) restartWorker() {
 
 func stretchedLoop(rounds uint64, resume bool) *record.OpenStep {
 	c := loopOf(rounds, resume)
-	c.StoreEvery = interval
+	c.StoreEvery = storeEvery
 	return c
 }
 

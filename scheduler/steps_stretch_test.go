@@ -101,9 +101,9 @@ func TestLossHalvesTheInterval(t *testing.T) {
 		want   int64
 	}
 	forEachCase(t, map[string]row{
-		"no loss":    {0, interval},
-		"one loss":   {1, interval / 2},
-		"two losses": {2, interval / 4},
+		"no loss":    {0, storeEvery},
+		"one loss":   {1, storeEvery / 2},
+		"two losses": {2, storeEvery / 4},
 	}, func(_ *testing.T, s *stretchScene, x row) {
 		s.beginInRound(2)
 		s.loseStretches(x.losses)
@@ -116,10 +116,10 @@ func TestStoreDoublesTheIntervalUpToTheFlag(t *testing.T) {
 		s.do(stretchedLoop(100, false))
 		s.runToRound(2)
 		s.loseStretches(2)
-		s.wantInterval(interval / 4)
-		s.wantInterval(interval / 2)
-		s.wantInterval(interval)
-		s.wantInterval(interval)
+		s.wantInterval(storeEvery / 4)
+		s.wantInterval(storeEvery / 2)
+		s.wantInterval(storeEvery)
+		s.wantInterval(storeEvery)
 	})
 }
 

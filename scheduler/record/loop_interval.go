@@ -181,11 +181,12 @@ type StretchInfo struct {
 }
 
 const (
-	DefaultInterval = 5 * Second
+	DefaultStoreEvery = 5 * Second
 	// storeShare is the ratio of the default interval to the time of a store.
 	storeShare = 10
-	// maxIntervalGrowth limits the factor between two default intervals, because an outage can delay a store for hours.
-	maxIntervalGrowth = 8
+	// maxStoreEveryGrowth limits the factor between two default intervals, because an outage can
+	// delay a store for hours.
+	maxStoreEveryGrowth = 8
 	// ShortestRound is the least time that a round counts with. So a tiny interval stores each round.
 	ShortestRound = Second / 1000
 
@@ -216,8 +217,8 @@ func (c *Cadence) Append(b []byte) []byte {
 	return wire.AppendInt(wire.AppendInt(wire.AppendUint(wire.AppendInt(b, c.Wasted), c.Changed), c.Busy), c.Longest)
 }
 
-// SetInterval follows the command that begins or continues a loop with the given part.
-func (h *Stretches) SetInterval(stated int64, part *Submit, level uint64) {
+// SetStoreEvery follows the command that begins or continues a loop with the given part.
+func (h *Stretches) SetStoreEvery(stated int64, part *Submit, level uint64) {
 	wasDefault := h.Cadence.IsDefault && h.Every != 0
 	h.Cadence.IsDefault = stated == 0 && h.Cadence.HasDefault
 	switch {
@@ -226,15 +227,15 @@ func (h *Stretches) SetInterval(stated int64, part *Submit, level uint64) {
 	case !h.Cadence.IsDefault:
 		h.Every = stated
 	case !wasDefault:
-		h.Every = DefaultInterval
+		h.Every = DefaultStoreEvery
 	}
 	if !h.IsUsed() {
 		*h = Stretches{} // as after decoding
 	}
 }
 
-// StatedInterval returns the OpenStep.StoreEvery that keeps the interval of a loop.
-func (h *Stretches) StatedInterval() int64 {
+// StatedStoreEvery returns the OpenStep.StoreEvery that keeps the interval of a loop.
+func (h *Stretches) StatedStoreEvery() int64 {
 	if h.Cadence.IsDefault {
 		return 0
 	}
@@ -247,11 +248,11 @@ func (c *Submit) mayRepeat() bool {
 	return o == nil || (!ActsOutside(o.Needs) && len(o.Imports()) == 0 && o.FailAfterLosses == 0)
 }
 
-// AdaptInterval follows the measurement of a store. It rounds the interval up to whole seconds.
-func (h *Stretches) AdaptInterval(store int64) {
+// AdaptStoreEvery follows the measurement of a store. It rounds the interval up to whole seconds.
+func (h *Stretches) AdaptStoreEvery(store int64) {
 	if h.Cadence.IsDefault && h.Every != 0 {
 		affordable := (storeShare*store + Second - 1) / Second * Second
-		h.Every = max(DefaultInterval, min(affordable, maxIntervalGrowth*h.Every, MaxStoreEvery))
+		h.Every = max(DefaultStoreEvery, min(affordable, maxStoreEveryGrowth*h.Every, MaxStoreEvery))
 	}
 }
 

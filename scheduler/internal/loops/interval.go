@@ -153,7 +153,7 @@ func (d *DraftHolders) MeasureRound(x *Step, at record.Moment) {
 	if at.Level >= since.DefaultStretches && h.Every != 0 && h.Pace.Since != 0 {
 		took := at.Now - h.Pace.Since
 		if hasStored := h.Number != 0; !hasStored {
-			h.AdaptInterval(min(took, c.TimeToStore(record.UsualStoreRate)))
+			h.AdaptStoreEvery(min(took, c.TimeToStore(record.UsualStoreRate)))
 		}
 		if max(took-c.TimeToStore(record.WorstStoreRate), record.ShortestRound) >= h.Every {
 			h.Wanted = record.ByLongRound

@@ -321,10 +321,10 @@ type StepProgress struct {
 	Ending bool // its live and failed tasks are being removed
 	Shared bool // it can have tasks of other tokens than by
 
-	Interrupted bool   // the client of a plain step has cancelled its parts
-	Repaired    bool   // the trails of a loop include a repair
-	HadInterval bool   // a command has taken OpenStep.StoreEvery from a loop
-	Continued   uint64 // Counters.Order at the last command that has continued a loop
+	Interrupted   bool   // the client of a plain step has cancelled its parts
+	Repaired      bool   // the trails of a loop include a repair
+	HadStoreEvery bool   // a command has taken OpenStep.StoreEvery from a loop
+	Continued     uint64 // Counters.Order at the last command that has continued a loop
 
 	Undone   bool
 	TookBack bool   // the undo has taken back more than failed parts, so the ID cannot run again

@@ -386,7 +386,7 @@ const (
 	tagPace            = 11
 	tagShortage        = 16
 	tagRestart         = 20
-	tagHadInterval     = 25
+	tagHadStoreEvery   = 25
 	tagFastPath        = 30
 	tagFastPathBackoff = 31
 	tagFoothold        = 35
@@ -414,8 +414,8 @@ func (x *Step) appendTagged(b []byte) []byte {
 		value := wire.AppendBool(wire.AppendBool(wire.AppendUint(nil, x.Continued), x.Interrupted), x.Repaired)
 		b = wire.AppendBytes(wire.AppendUint(b, tagRestart), value)
 	}
-	if x.HadInterval {
-		b = wire.AppendBytes(wire.AppendUint(b, tagHadInterval), nil)
+	if x.HadStoreEvery {
+		b = wire.AppendBytes(wire.AppendUint(b, tagHadStoreEvery), nil)
 	}
 	if p := &x.Stretch.FastPath; p.Phase != record.NoFastPath {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFastPath), p.Append(nil))
@@ -461,8 +461,8 @@ func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
 		x.Stretch.Shortage.Read(value)
 	case tagRestart:
 		x.Continued, x.Interrupted, x.Repaired = value.Uint(), value.Bool(), value.Bool()
-	case tagHadInterval:
-		x.HadInterval = true
+	case tagHadStoreEvery:
+		x.HadStoreEvery = true
 	case tagFastPath:
 		x.Stretch.FastPath = readFastPath(value)
 	case tagFastPathBackoff:

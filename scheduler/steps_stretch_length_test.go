@@ -79,8 +79,8 @@ func TestLoopsThatMustNotRepeatHaveNoStretches(t *testing.T) {
 	}{
 		"a grant":                    {options: &record.TaskOptions{Needs: []string{"grant:network"}}},
 		"a limit of losses":          {options: &record.TaskOptions{FailAfterLosses: 1}},
-		"that limit with the flag":   {options: &record.TaskOptions{FailAfterLosses: 1}, stated: interval},
-		"an import despite the flag": {options: &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "a"}}}}, stated: interval},
+		"that limit with the flag":   {options: &record.TaskOptions{FailAfterLosses: 1}, stated: storeEvery},
+		"an import despite the flag": {options: &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "a"}}}}, stated: storeEvery},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDefaultScene(t)
@@ -101,9 +101,9 @@ func TestOnlyNewLoopsHaveTheDefault(t *testing.T) {
 
 	s = newDefaultScene(t)
 	s.beginInRound(3)
-	s.wantStoreEvery(interval)
+	s.wantStoreEvery(storeEvery)
 	s.do(loopOf(9, false))
-	s.wantStoreEvery(record.DefaultInterval)
+	s.wantStoreEvery(record.DefaultStoreEvery)
 	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.runToEnd()
 	if c, r := s.state.RetryOfLoop("l", ""); r.Code != record.OK || c.StoreEvery != 0 {
@@ -134,10 +134,10 @@ func TestSomeWorkersHoldRoundsBackOnlyWithTheFlag(t *testing.T) {
 		wantsDone uint64
 	}{
 		"methods without a sandbox":      {change: withoutSandbox, isMethod: true, wantsDone: 4},
-		"the same with the flag":         {change: withoutSandbox, isMethod: true, stated: interval, wantsDone: 1},
+		"the same with the flag":         {change: withoutSandbox, isMethod: true, stated: storeEvery, wantsDone: 1},
 		"cells without a sandbox":        {change: withoutSandbox, wantsDone: 1},
 		"the last release":               {change: ofTheLastRelease, wantsDone: 4},
-		"the last release with the flag": {change: ofTheLastRelease, stated: interval, wantsDone: 1},
+		"the last release with the flag": {change: ofTheLastRelease, stated: storeEvery, wantsDone: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDefaultScene(t)
