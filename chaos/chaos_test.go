@@ -68,7 +68,7 @@ func TestSampleOfScenarios(t *testing.T) {
 	)
 }
 
-func TestStretches(t *testing.T) {
+func TestStoreIntervals(t *testing.T) {
 	tier.Nightly(t)
 	runScenarios(t, sample(t, "stretches"))
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // The scenarios "ends" and "restarts" run the loop of the scenario "stretches" through planned ends
-// only. Each end meets an open stretch, and the loop must count no loss.
+// only. Each end meets an open store interval, and the loop must count no loss.
 
 // Planned ends of the workers of a loop, on machines and on nodes.
 var (
@@ -22,9 +22,9 @@ var (
 )
 
 // throughPlannedEnds returns the fault that runs the loop with some code and an interval through some ends.
-func throughPlannedEnds(code stretchCode, every time.Duration, ends []faultFunc) faultFunc {
+func throughPlannedEnds(code storeIntervalCode, every time.Duration, ends []faultFunc) faultFunc {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		s, err := prepareStretches(ctx, x, code, every)
+		s, err := prepareStoreIntervals(ctx, x, code, every)
 		if err != nil {
 			return "", err
 		}

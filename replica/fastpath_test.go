@@ -116,7 +116,7 @@ func TestMachineGetsOnlyWhatItsFastPathNeeds(t *testing.T) {
 	})
 }
 
-func TestReportOfAFastPathBeyondALogEntryCostsOnlyTheStretch(t *testing.T) {
+func TestReportOfAFastPathBeyondALogEntryCostsOnlyTheStoreInterval(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		s := startManualFastPath(t)
 		w := s.workers[0]

@@ -66,8 +66,9 @@ func (s *State) assignReady() {
 	}
 }
 
-// assignCandidates assigns candidates to workers, the best ones first, until no worker has capacity for
-// the rest. It reports whether it has barred a task or lost a stretch, which can leave work that needs no worker.
+// assignCandidates assigns candidates to workers, the best ones first, until no worker has capacity
+// for the rest. It reports whether it has barred a task or lost a store interval, which can leave
+// work that needs no worker.
 func (s *State) assignCandidates() (barred bool) {
 	barred = s.assignBound()
 	for s.assignsTasks() {
@@ -89,7 +90,7 @@ func (s *State) assignCandidates() (barred bool) {
 			barred = !s.placeOnDraft(n, t) || barred
 			s.footholds.FollowAssignment(t)
 		case s.steps.MisplacesDraft(t, w.Owner.(*record.Worker)):
-			s.steps.AbandonStretch(s.steps.Of(t), s.Clock)
+			s.steps.AbandonStoreInterval(s.steps.Of(t), s.Clock)
 			s.skip(t)
 			barred = true
 		case s.putsOffAvoiding(t):

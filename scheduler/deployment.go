@@ -141,7 +141,7 @@ func (s *State) deploy(c *record.Deploy) record.Result {
 		s.switchPattern(p)
 	}
 	s.dropAverages()
-	s.steps.LoseDeployedStretches(s.DeploymentOf, s.Clock)
+	s.steps.LoseDeployedStoreIntervals(s.DeploymentOf, s.Clock)
 	return record.Result{Code: record.OK}
 }
 

@@ -35,7 +35,7 @@
 //	deadlines       the tasks that have a deadline
 //	dependencies    the tasks that wait for others
 //	blocked         the tasks that wait for a change of a namespace
-//	latecomers      the tasks that wait behind withheld messages, or for the store of a stretch
+//	latecomers      the tasks that wait behind withheld messages, or for the store of an interval
 //	messages        the waiting messages and timers of methods, by namespace
 //	otherTimers     the other delayed tasks, and the messages of cells to their own namespace
 //	pulled          the tasks that a waiting call takes out of a backlog
@@ -47,7 +47,7 @@
 //	unfinished      the tasks that a retry of their job must handle
 //	unfolded        the finished tasks whose results wait for an ordered fold
 //	removals        the removed jobs of which tasks may remain
-//	steps           the steps and loops, with their stretches and journals
+//	steps           the steps and loops, with their store intervals and journals
 //	holders         the workers with drafts, and the tasks that are bound to those that drain
 //	footholds       the slots that running loops keep
 //	cutter          the rounds that stopping loops give up
@@ -83,7 +83,7 @@
 // part knows State. So write a rule as a method of the part or record that it needs, and pass the
 // level, the time or a moment:
 //
-//	func (l *Store) LoseStretch(x *Step, cause string, now int64)
+//	func (l *Store) LoseStoreInterval(x *Step, cause string, now int64)
 //
 // State has the rules that join several parts, the functions in the columns of rows, and the queries.
 // TestStateGainsNoMethods fails if their number rises.
@@ -96,7 +96,7 @@
 //	level, rules, lasting    feature levels, and the two tables below
 //	task, transaction, job   the work, from its submission to its end
 //	pipeline                 jobs that take their inputs from jobs
-//	steps, journal           steps, loops and stretches, and the output that loops keep
+//	steps, journal           steps, loops and store intervals, and the output that loops keep
 //	worker, queue, schedule  the workers, the limits of queues, and tasks that recur
 //	namespace, deployment    the contexts, and the programs that they run
 //	ledger                   the receipts of namespaces, by which a script can start again
@@ -144,40 +144,40 @@
 // The methods in a namespace can belong to a deployment, whose present version supplies their code (deployment_calls.go). A method
 // can remove its namespace together with its timers (subtask.go).
 //
-// # Steps, loops and stretches
+// # Steps, loops and store intervals
 //
 // A step runs one task, its part, in each namespace of a group, and withholds the messages of the
-// parts until their receivers are ready (loops/step.go). A loop is a step whose parts the scheduler creates
-// itself, round after round (loop.go). Its tasks vanish with their round, and its journal keeps
-// their output, values and files (loops/history.go). Many rounds form a stretch.
-// Their changes stay on the workers as drafts, until a store commits them together (loop_interval.go).
+// parts until their receivers are ready (loops/step.go). A loop is a step whose parts the scheduler
+// creates itself, round after round (loop.go). Its tasks vanish with their round, and its journal
+// keeps their output, values and files (loops/history.go). Many rounds form a store interval. Their
+// changes stay on the workers as drafts, until a store commits them together (loop_interval.go).
 //
 // An event only counts, and marks its step as changed. Before the command ends, followUp calls
 // advanceStep, which draws the consequences. One round of a loop takes this way:
 //
-//	openStep        records the loop, after the client has checked its options (tasks/loop_stores.go)
-//	advanceLoop     begins a round when all tasks of the round before have succeeded
-//	beginStretch    opens a stretch, if the loop has an interval and an ordinary round has succeeded
-//	LayOut          gives the members their holders, on the slots that the loop keeps (loops/reservation.go)
-//	createParts     creates the parts, which are assigned like other tasks
-//	placeOnDraft    keeps a member with a draft on its holder, even if that drains (loops/drain.go)
-//	DraftOf         gives the leader the stretch and the member's count of tasks, for the assignment
-//	judgeReport     checks the report of the worker
-//	lossInReport    compares the stretch and the count in the report with the record
-//	keepChanges     applies the changed items, or only counts the task for the draft
-//	linkToStep      makes each submission of the task a message of the next superstep
-//	leaveStep       counts the finished task
-//	admitSuperstep  lets the next superstep of messages into the lines, when a superstep has ended
-//	endRound        counts the round, and lets a stretch continue or store
-//	advanceStore    creates one task in each member, which reports its draft
-//	advanceCommit   applies all drafts, and closes the stretch
+//	openStep            records the loop, after the client has checked its options (tasks/loop_stores.go)
+//	advanceLoop         begins a round when all tasks of the round before have succeeded
+//	beginStoreInterval  opens a store interval, if the loop has an interval and an ordinary round has succeeded
+//	LayOut              gives the members their holders, on the slots that the loop keeps (loops/reservation.go)
+//	createParts         creates the parts, which are assigned like other tasks
+//	placeOnDraft        keeps a member with a draft on its holder, even if that drains (loops/drain.go)
+//	DraftOf             gives the leader the store interval and the member's count of tasks, for the assignment
+//	judgeReport         checks the report of the worker
+//	lossInReport        compares the store interval and the count in the report with the record
+//	keepChanges         applies the changed items, or only counts the task for the draft
+//	linkToStep          makes each submission of the task a message of the next superstep
+//	leaveStep           counts the finished task
+//	admitSuperstep      lets the next superstep of messages into the lines, when a superstep has ended
+//	endRound            counts the round, and lets a store interval continue or store
+//	advanceStore        creates one task in each member, which reports its draft
+//	advanceCommit       applies all drafts, and closes the store interval
 //
 // Between DraftOf and the report, the worker compares the count with its own before any code runs
-// (internal/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing
-// or a task fails, dropStretch takes the loop back to its stored round (loops/loss.go).
+// (internal/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing or a
+// task fails, dropStoreInterval takes the loop back to its stored round (loops/loss.go).
 //
-// Most rounds of a stretch skip this way: on the fast path, the leader runs them without tasks
-// (loops/fastpath.go).
+// Most rounds of a store interval skip this way: on the fast path, the leader runs them without
+// tasks (loops/fastpath.go).
 //
 // # Jobs
 //

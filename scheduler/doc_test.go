@@ -46,7 +46,7 @@ func TestWayOfARoundHasOnlyFunctions(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range namesInMap(t, "Steps, loops and stretches") {
+	for _, name := range namesInMap(t, "Steps, loops and store intervals") {
 		if !isDeclared[name] {
 			t.Errorf("doc.go names the function %s, which does not exist", name)
 		}

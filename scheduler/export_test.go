@@ -93,7 +93,8 @@ func KeptSlots(s *State, loop string) (slots int) {
 	return slots
 }
 
-// HoldsAnchors reports whether a loop has a stretch for which it keeps slots however long it waits.
+// HoldsAnchors reports whether a loop has a store interval for which it keeps slots however long it
+// waits.
 func HoldsAnchors(s *State, loop string) bool {
 	x := s.steps.Open[loop]
 	return x != nil && x.HoldsAnchors(s.Level)
@@ -101,7 +102,7 @@ func HoldsAnchors(s *State, loop string) bool {
 
 // WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
 func WaitsForItsHolder(s *State, t *record.Task) bool {
-	x := s.steps.StretchOf(t)
+	x := s.steps.StoreIntervalOf(t)
 	isLaidOut := x != nil && x.Foothold.SeatOn(t.Worker).Usable > 0 && t.Attempt <= namespaces.MaxStays
 	return s.DraftOf(t).Count > 0 || isLaidOut
 }
@@ -112,14 +113,14 @@ func IsQueuePaused(s *State, c *record.Submit) bool {
 	return q != nil && q.IsPaused()
 }
 
-// KeepInLog follows a command. If that has begun a loop with stretches, no round of the loop opens
-// a fast-path run.
+// KeepInLog follows a command. If that has begun a loop with store intervals, no round of the loop
+// opens a fast-path run.
 func KeepInLog(s *State, command record.Command) {
 	c, opens := record.WithoutToken(command).(*record.OpenStep)
 	if !opens {
 		return
 	}
-	if x := s.steps.Open[c.ID]; x != nil && x.Stretch.IsUsed() {
-		x.Stretch.Rest.Skip(record.MaxRounds)
+	if x := s.steps.Open[c.ID]; x != nil && x.StoreInterval.IsUsed() {
+		x.StoreInterval.Rest.Skip(record.MaxRounds)
 	}
 }

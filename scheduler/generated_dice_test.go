@@ -38,9 +38,9 @@ func (d dice) pick(name string, ids []string) (chosen string) {
 	return chosen
 }
 
-// stableID removes the serial number from the ID of a loop's task, as in "l/r1-0-5z/2". That
-// number depends on all earlier tasks. So does the one in "a/r19/2", a subtask of a reused ID,
-// and the one in "l/s5z-0", the store of a stretch.
+// stableID removes the serial number from the ID of a loop's task, as in "l/r1-0-5z/2". That number
+// depends on all earlier tasks. So does the one in "a/r19/2", a subtask of a reused ID, and the one
+// in "l/s5z-0", the store of an interval.
 func stableID(id string) string {
 	if loop, store, isStore := strings.Cut(id, "/s"); isStore {
 		_, position, _ := strings.Cut(store, "-")

@@ -9,7 +9,7 @@ import (
 	. "farm/scheduler/record"
 )
 
-// This file has the workers that leave on purpose or join while a loop has stretches.
+// This file has the workers that leave on purpose or join while a loop has store intervals.
 
 // changeWorkers lets workers leave on purpose and join, while loops run their rounds.
 func (h *history) changeWorkers() {
@@ -20,7 +20,7 @@ func (h *history) changeWorkers() {
 			h.startWorker(w.ID)
 		}
 	}
-	drafted := h.pickTask(slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.DraftOf(t).Stretch == 0 }))
+	drafted := h.pickTask(slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.DraftOf(t).StoreInterval == 0 }))
 	if drafted != nil && h.uses("drain a holder", 3) {
 		h.send("", &DrainWorker{Worker: drafted.Worker, Drain: true})
 	}
@@ -30,7 +30,7 @@ func (h *history) changeWorkers() {
 	}
 }
 
-// lossWatch counts the losses of loops, and the stretches that draining workers have stored.
+// lossWatch counts the losses of loops, and the store intervals that draining workers have stored.
 type lossWatch struct {
 	lastLoss      string
 	drainedStores int

@@ -97,8 +97,8 @@ type modelLoop struct {
 
 // modelDraft names the draft of a member after some tasks.
 type modelDraft struct {
-	stretch, count uint64
-	position       int
+	storeInterval, count uint64
+	position             int
 }
 
 // meetModelLoop begins, resumes or stops the model loop, or submits other work in one of its members.
@@ -154,9 +154,9 @@ func (a *attempt) followModel() {
 	d := a.drafts[attemptOf(a.task)]
 	hash := a.storedHash(position)
 	if d.Count > 0 {
-		hash = a.model.drafts[modelDraft{d.Stretch, d.Count, position}]
+		hash = a.model.drafts[modelDraft{d.StoreInterval, d.Count, position}]
 	}
-	next := modelDraft{d.Stretch, d.Count + 1, position}
+	next := modelDraft{d.StoreInterval, d.Count + 1, position}
 	var sent []modelCall
 	switch {
 	case d.Stores:
@@ -192,7 +192,8 @@ func (a *attempt) modelCall(position int) modelCall {
 	return c
 }
 
-// exactModel is the promise that the model loop commits only the states of a loop without stretches.
+// exactModel is the promise that the model loop commits only the states of a loop without store
+// intervals.
 type exactModel struct{}
 
 func (exactModel) follow(h *history, _ *event) {
@@ -200,7 +201,7 @@ func (exactModel) follow(h *history, _ *event) {
 		return
 	}
 	x := h.s.StepInfo(modelID, nil)
-	isBetweenRounds := x != nil && x.RunningRound == x.Done && x.State != Running // also after a failure in a stretch
+	isBetweenRounds := x != nil && x.RunningRound == x.Done && x.State != Running // also after a failure in a store interval
 	for position, name := range modelGroup {
 		hash := h.storedHash(position)
 		isRemoved := h.s.Namespace(name) == nil || !h.s.Namespace(name).Exists()
@@ -320,8 +321,8 @@ func (h *history) finishModelLoop() {
 	}
 }
 
-// Neither stretches nor fast-path runs, failures, lost workers, new leaders or restarts change the
-// result of a loop.
+// Neither store intervals nor fast-path runs, failures, lost workers, new leaders or restarts
+// change the result of a loop.
 func TestGeneratedLoopAlwaysGivesTheSameVariables(t *testing.T) {
 	disturbances := []string{"start a worker", "lose a worker", "silence a worker", "awaited stretch", "return attempts", "drain a worker",
 		"lost draft", "outdated draft", "shortage of a worker", "new leader", "repeated report", "failure", "undraftable code"}

@@ -73,6 +73,6 @@ func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 // worker.
 func hasFastPathOnSilentWorker(h *history, loop string) bool {
 	isOnFastPath := func(v FastPathInfo) bool { return v.Loop == loop && !v.Ended }
-	holdsItUp := func(w *Worker) bool { return w.Silent() && h.s.StretchesOn(w)[loop] != 0 }
+	holdsItUp := func(w *Worker) bool { return w.Silent() && h.s.StoreIntervalsOn(w)[loop] != 0 }
 	return slices.ContainsFunc(h.s.Workers(), holdsItUp) && slices.ContainsFunc(h.s.FastPaths(h.now), isOnFastPath)
 }

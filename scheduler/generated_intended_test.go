@@ -20,9 +20,9 @@ var openLevel = levelChange{
 		occurs:     takesIDOfAPart,
 	}, {
 		reason:     "a loop has stretches by default, and keeps their rounds until they are stored",
-		transcript: "defaultstretches",
+		transcript: "defaultintervals",
 		needs:      "loop, run rounds, " + defaultStoreEvery,
-		occurs:     opensLoopWithStretches,
+		occurs:     opensLoopWithStoreIntervals,
 	}, {
 		reason:     "a stopping loop gives up a round for which the farm has no worker",
 		transcript: "stops",
@@ -125,8 +125,9 @@ func waitsBesideALoop(h *history, _ *event) bool {
 	})
 }
 
-// opensLoopWithStretches reports whether an event is the command of a loop that has not asked for ordinary rounds.
-func opensLoopWithStretches(_ *history, e *event) bool {
+// opensLoopWithStoreIntervals reports whether an event is the command of a loop that has not asked
+// for ordinary rounds.
+func opensLoopWithStoreIntervals(_ *history, e *event) bool {
 	c, opens := e.command.(*OpenStep)
 	if !opens || c.Rounds == 0 || c.Task == nil {
 		return false

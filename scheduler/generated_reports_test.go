@@ -144,7 +144,7 @@ func (h *history) newAttempt(t *Task) *attempt {
 	} else if t.Home() != "" {
 		c.Epoch = t.Epoch
 	}
-	c.Stretch, c.Draft = h.drafts[attemptOf(t)].Stretch, h.drafts[attemptOf(t)].Count
+	c.StoreInterval, c.Draft = h.drafts[attemptOf(t)].StoreInterval, h.drafts[attemptOf(t)].Count
 	if t.IsTransaction() {
 		c.Access = &Access{Reads: h.reads[attemptOf(t)]}
 	}
@@ -293,7 +293,7 @@ func (a *attempt) nextID() string {
 // sendTo adds a message without options. It has the kind of its sender.
 func (a *attempt) sendTo(position int) *Submit {
 	c := cell(a.nextID(), cellNamespaces[position])
-	if !a.uses("message with code", 4) { // a stretch stores before such a message
+	if !a.uses("message with code", 4) { // a store interval stores before such a message
 		c.Body, _ = proto.Marshal(&api.Work{Call: "f"})
 	}
 	if a.isMethod() {

@@ -235,7 +235,7 @@ func TestGeneratedSteering(t *testing.T) {
 	about.without = []string{"model loop"}
 	about.features = slices.Concat(about.features, []string{fastPaths, "subtasks", "object removes itself"})
 	about.frequent = slices.Concat(about.frequent, []string{"objects", "effect in a round", "request", "named timer"})
-	playStretches(t, &about, seeds.Range(15, 300))
+	playStoreIntervals(t, &about, seeds.Range(15, 300))
 }
 
 // The model loop is steered and cut while it fails, catches up, loses workers, or reaches the open level.

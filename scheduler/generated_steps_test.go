@@ -183,9 +183,9 @@ func (h *history) runLoop(id string) bool {
 // rounds.
 const defaultStoreEvery = "default interval"
 
-// chooseRounds completes the command of a loop, and reports whether that loop can have stretches. Any stated
-// limit of losses prevents them, also the usual one.
-func (h *history) chooseRounds(c *OpenStep) (hasStretches bool) {
+// chooseRounds completes the command of a loop, and reports whether that loop can have store
+// intervals. Any stated limit of losses prevents them, also the usual one.
+func (h *history) chooseRounds(c *OpenStep) (hasStoreIntervals bool) {
 	if c.StoreEvery != 0 || h.uses(defaultStoreEvery, 1) {
 		return true
 	}

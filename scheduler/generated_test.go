@@ -18,7 +18,7 @@ import (
 //	history, records, trace    two replicas apply its commands
 //	tasks, jobs, steps,        the actions of users and operators, by subject
 //	services, access, operation
-//	stretches                  loops that store now and then, with their promises
+//	store intervals            loops that store now and then, with their promises
 //	fastPaths                  the leader that runs their rounds, and a loop whose result is known
 //	steering                   changes, cuts and readers of a loop that runs
 //	marks                      what a loop tells a script that starts again
@@ -40,7 +40,7 @@ import (
 // A new feature is a row in the actions of its subject, in taskOptions, in setbacks or in deeds.
 
 // subjects has all actions. Each history concentrates on one subject.
-var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnSubject, &stepSubject, &loopSubject, &stretchSubject,
+var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnSubject, &stepSubject, &loopSubject, &storeIntervalSubject,
 	&steeringSubject, &serviceSubject, &accessSubject, &workerSubject, &operationSubject}
 
 // maxSearched is the number of fixed seeds among which a test must find the cases that it needs.

@@ -141,7 +141,7 @@ func (h *history) silenceWorker(w *Worker) bool {
 			c.Awaited = append(c.Awaited, AwaitedAttempt{AttemptRef: attemptOf(t), Left: 90 * second})
 		}
 	}
-	if loops := slices.Sorted(maps.Keys(h.s.StretchesOn(w))); len(loops) > 0 && h.uses("awaited stretch", 1) {
+	if loops := slices.Sorted(maps.Keys(h.s.StoreIntervalsOn(w))); len(loops) > 0 && h.uses("awaited stretch", 1) {
 		c.Awaited = append(c.Awaited, AwaitedAttempt{AttemptRef: AttemptRef{Task: loops[0]}, Left: 90 * second})
 	}
 	return h.send("", c)

@@ -228,9 +228,9 @@ func TestJournalForgetsDroppedRounds(t *testing.T) {
 	}
 }
 
-func TestJournalFollowsStretches(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(5, false))
+func TestJournalFollowsStoreIntervals(t *testing.T) {
+	s := newStoreIntervalScene(t)
+	s.do(intervalLoop(5, false))
 	runTo := func(round uint64, value string) {
 		for len(s.heads()) > 0 && s.loop().RunningRound != round {
 			task := s.heads()[0]

@@ -86,8 +86,8 @@ func (s *State) Journal(id string, token *record.Token, q record.JournalQuery) *
 //	undone, removed  undone or ending               its tasks are removed, see step_undo.go
 //
 // For example, a loop with round 8 and done 7 has completed seven rounds. A stop sets stopping, but
-// the loop counts as stopped only when round 8 has ended too. Within a stretch, done stays at the
-// last stored round while round goes on (see loop_interval.go).
+// the loop counts as stopped only when round 8 has ended too. Within a store interval, done stays
+// at the last stored round while round goes on (see loop_interval.go).
 
 // withholdStalled withholds the messages behind those that have just failed.
 func (s *State) withholdStalled(x *loops.Step) {
@@ -98,14 +98,14 @@ func (s *State) withholdStalled(x *loops.Step) {
 
 // advanceLoop does the work of advanceStep for a loop.
 func (s *State) advanceLoop(x *loops.Step) {
-	if !s.advanceStretch(x) {
+	if !s.advanceStoreInterval(x) {
 		return
 	}
 	s.withholdStalled(x)
 	hasEndedSuperstep := !x.LacksParts() && x.InSuperstep[x.Superstep] == 0
-	if hasEndedSuperstep && x.Stretch.Withheld.Count > 0 {
-		x.Stretch.Wanted = record.ByEffect
-		x.Stretch.Explain(record.ByEffect)
+	if hasEndedSuperstep && x.StoreInterval.Withheld.Count > 0 {
+		x.StoreInterval.Wanted = record.ByEffect
+		x.StoreInterval.Explain(record.ByEffect)
 		s.steps.BeginStore(x, s.moment())
 		return
 	}
@@ -122,8 +122,8 @@ func (s *State) advanceLoop(x *loops.Step) {
 		if !continues {
 			return
 		}
-		seats := s.footholds.PrepareStretch(x, s.moment())
-		s.beginStretch(x)
+		seats := s.footholds.PrepareStoreInterval(x, s.moment())
+		s.beginStoreInterval(x)
 		s.footholds.LayOut(seats, s.moment())
 		x.BeginRound(s.moment())
 		s.considerFastPath(x)
@@ -133,8 +133,8 @@ func (s *State) advanceLoop(x *loops.Step) {
 		return
 	}
 	if x.InSuperstep[x.Superstep] == 0 && x.Live > 0 {
-		if x.Stretch.Phase == record.Drafting && x.Stretch.Wanted == record.ByMessage {
-			x.Stretch.Explain(record.ByMessage)
+		if x.StoreInterval.Phase == record.Drafting && x.StoreInterval.Wanted == record.ByMessage {
+			x.StoreInterval.Explain(record.ByMessage)
 			s.steps.BeginStore(x, s.moment())
 			return
 		}
@@ -145,14 +145,14 @@ func (s *State) advanceLoop(x *loops.Step) {
 
 // endRound follows the success of all tasks of a round.
 func (s *State) endRound(x *loops.Step) {
-	s.steps.Counts.CountRound(&x.Stretch)
-	if x.Stretch.Phase == record.Drafting {
+	s.steps.Counts.CountRound(&x.StoreInterval)
+	if x.StoreInterval.Phase == record.Drafting {
 		s.endDraftedRound(x)
 		return
 	}
 	s.holders.MeasureRound(x, s.moment())
-	x.Stretch.Shortage.CountRound()
-	p := &x.Stretch.Pace
+	x.StoreInterval.Shortage.CountRound()
+	p := &x.StoreInterval.Pace
 	p.StopClock(s.Clock, &p.Round, &p.Store) // an ordinary round stores each member too
 	s.steps.StoreRounds(x, x.Round, s.moment())
 	x.Agreed = x.AllHaveVoted() && x.Failed == 0 // the rounds before a failure had no such vote
@@ -165,16 +165,16 @@ func (s *State) createParts(x *loops.Step) {
 		part, r := s.partOf(x, position)
 		// Full memory holds up only the first part of a round. A round that has begun must end,
 		// because only its end frees the memory of its messages.
-		beginsRound := r.Code == record.OK && position == 0 && !x.Stretch.IsIn(record.ReportingFastPath)
+		beginsRound := r.Code == record.OK && position == 0 && !x.StoreInterval.IsIn(record.ReportingFastPath)
 		if beginsRound && s.memoryIsFull() && s.addsToBacklog(part) {
 			r = s.lackOfMemory(x.By)
 		}
 		if !s.steps.MayCreatePart(x, r, s.Clock) {
 			return
 		}
-		// The parts of the last stored round stay during a stretch. If the stretch is lost, their
-		// results are the newest again.
-		followsStoredRound := x.Stretch.IsOpen() && x.Round-1 <= x.Done
+		// The parts of the last stored round stay during a store interval. If the interval is lost,
+		// their results are the newest again.
+		followsStoredRound := x.StoreInterval.IsOpen() && x.Round-1 <= x.Done
 		if !followsStoredRound {
 			s.retention.ForgetPart(x, x.Round-1, position, s.moment())
 		}
@@ -324,8 +324,8 @@ func (s *State) Membership(name string) Membership {
 
 // considerFastPath lets the tasks of a round that has just begun open a fast-path run, if they can.
 func (s *State) considerFastPath(x *loops.Step) {
-	h := &x.Stretch
-	mayPay := x.Round > h.Rest.Until && x.Round < x.LastOfStretch()
+	h := &x.StoreInterval
+	mayPay := x.Round > h.Rest.Until && x.Round < x.LastOfStoreInterval()
 	if s.Level < since.FastPathRounds || h.Phase != record.Drafting || !mayPay {
 		return
 	}

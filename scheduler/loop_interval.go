@@ -10,23 +10,23 @@ import (
 	"farm/scheduler/since"
 )
 
-// A simulation rewrites all its state in each round, and nobody waits for the middle rounds. So a loop
-// runs many rounds as a stretch, which is one transaction of its group. The
-// reports of a stretch carry messages and votes, but no items. The changes of each member stay on its
+// A simulation rewrites all its state in each round, and nobody waits for the middle rounds. So a
+// loop runs many rounds as a store interval, which is one transaction of its group. The reports of
+// an interval carry messages and votes, but no items. The changes of each member stay on its
 // holder, as a draft, until a store commits all drafts together. No namespace ever rolls back.
 //
-//	         beginStretch             BeginStore            the last report          the last delta
+//	         beginStoreInterval       BeginStore            the last report          the last delta
 //	closed ───────────────▶ drafting ────────────▶ storing ─────────────────▶ committing ──────────▶ closed
 //	                           │                      │
-//	                           └──────▶ lost ◀────────┘  LoseStretch
+//	                           └──────▶ lost ◀────────┘  LoseStoreInterval
 //	                                     └──▶ discarding ──▶ closed, and the loop is back at its stored round
 //
-// Many events can end a worker's process, and no rule depends on noticing them. Instead, the state counts
-// the accepted tasks of each member. An assignment names the stretch and that count, the worker compares
-// them with its process before any code runs, and the report names them again.
+// Many events can end a worker's process, and no rule depends on noticing them. Instead, the state
+// counts the accepted tasks of each member. An assignment names the store interval and that count,
+// the worker compares them with its process before any code runs, and the report names them again.
 //
-// StepProgress.Done counts only stored rounds. So an open stretch looks like one long round to the other
-// rules: its loop has neither succeeded nor stopped.
+// StepProgress.Done counts only stored rounds. So an open store interval looks like one long round
+// to the other rules: its loop has neither succeeded nor stopped.
 //
 //	loops/interval.go  the default interval, and the fallback to ordinary rounds
 //	loop_interval.go     the store
@@ -44,24 +44,24 @@ import (
 //	loop_interval.go    the record, and the queries
 //	loops/fastpath.go            rounds that run outside the log
 
-// beginStretch lets the next round of a loop begin a stretch, if it can.
+// beginStoreInterval lets the next round of a loop begin a store interval, if it can.
 //
 // The first round is an ordinary one, and so is the first after a loss. So a loop gains a round between
 // any two losses, and the ordinary rules find a task that kills its worker, or a value that cannot be stored.
-func (s *State) beginStretch(x *loops.Step) {
-	h := &x.Stretch
+func (s *State) beginStoreInterval(x *loops.Step) {
+	h := &x.StoreInterval
 	lastRound := h.Wanted
-	if s.Level >= since.DefaultStretches {
+	if s.Level >= since.DefaultStoreIntervals {
 		h.Wanted = record.NoCause
 	}
 	if h.Every == 0 || !h.Proven {
 		return
 	}
-	cause := s.obstacleToStretch(x)
+	cause := s.obstacleToStoreInterval(x)
 	if cause == record.NoCause && x.MayGetEndingWorker(s.workers.List, s.moment()) {
 		cause = record.ByEndingWorker
 	}
-	if cause == record.NoCause && s.Level >= since.DefaultStretches {
+	if cause == record.NoCause && s.Level >= since.DefaultStoreIntervals {
 		cause = x.Fallback(lastRound, s.workers.List)
 	}
 	if cause != record.NoCause && lastRound == record.ByLongRound { // the store would not be early, so it needs no explanation
@@ -78,15 +78,15 @@ func (s *State) beginStretch(x *loops.Step) {
 	s.steps.AddMembers(x)
 }
 
-// obstacleToStretch returns the reason why the next round of a loop must not run on drafts.
-func (s *State) obstacleToStretch(x *loops.Step) record.StoreCause {
+// obstacleToStoreInterval returns the reason why the next round of a loop must not run on drafts.
+func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
 	if cause := s.holders.ThreatTo(x, &s.access, s.moment()); cause != record.NoCause {
 		return cause
 	}
 	if s.memoryIsFull() {
 		return record.ByFullMemory
 	}
-	if x.Stretch.Shortage.Lasts() {
+	if x.StoreInterval.Shortage.Lasts() {
 		return record.ByShortage
 	}
 	for _, name := range x.Group {
@@ -106,9 +106,10 @@ func (s *State) obstacleToStretch(x *loops.Step) record.StoreCause {
 	return x.Foothold.Wish(s.Clock)
 }
 
-// endDraftedRound follows a complete round of a stretch with the next one, or with the store.
+// endDraftedRound follows a complete round of a store interval with the next one, or with the
+// store.
 func (s *State) endDraftedRound(x *loops.Step) {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	if h.IsIn(record.OpeningFastPath) {
 		if s.holders.BeginFastPath(x, &s.access.Tokens, s.Clock) {
 			s.emit(record.Effect{Kind: record.FastPathBegan})
@@ -122,10 +123,10 @@ func (s *State) endDraftedRound(x *loops.Step) {
 	h.Pace.StopClock(s.Clock, &h.Pace.Round)
 	cause := h.Wanted
 	if cause == record.NoCause {
-		cause = s.obstacleToStretch(x)
+		cause = s.obstacleToStoreInterval(x)
 	}
 	h.Explain(cause)
-	isLast := x.StopsAfterRound() || x.Round >= x.LastOfStretch() || x.AllHaveVoted()
+	isLast := x.StopsAfterRound() || x.Round >= x.LastOfStoreInterval() || x.AllHaveVoted()
 	isDue := s.Clock >= h.DueAt()
 	if isLast || isDue || cause != record.NoCause {
 		s.steps.BeginStore(x, s.moment())
@@ -135,23 +136,24 @@ func (s *State) endDraftedRound(x *loops.Step) {
 	s.considerFastPath(x)
 }
 
-// advanceStretch continues a store. It reports whether the rounds of the loop can go on in the log.
-func (s *State) advanceStretch(x *loops.Step) bool {
-	if x.Stretch.Phase == record.Storing {
+// advanceStoreInterval continues a store. It reports whether the rounds of the loop can go on in
+// the log.
+func (s *State) advanceStoreInterval(x *loops.Step) bool {
+	if x.StoreInterval.Phase == record.Storing {
 		s.advanceStore(x)
 	}
-	if x.Stretch.Phase == record.Committing {
+	if x.StoreInterval.Phase == record.Committing {
 		s.advanceCommit(x)
 	}
-	return x.Stretch.Phase == record.Closed || (x.Stretch.Phase == record.Drafting && !x.Stretch.IsIn(record.OnFastPath))
+	return x.StoreInterval.Phase == record.Closed || (x.StoreInterval.Phase == record.Drafting && !x.StoreInterval.IsIn(record.OnFastPath))
 }
 
-// applyToStretch deals with a report that ends a stretch, has effects to withhold, or is a part of a store.
-// n is the namespace in which its task has run, or nil.
-func (s *State) applyToStretch(t *record.Task, c *record.Complete, n *record.Namespace, v record.Verdict) (r record.Result, isDealtWith bool) {
+// applyToStoreInterval deals with a report that ends a store interval, has effects to withhold, or
+// is a part of a store. n is the namespace in which its task has run, or nil.
+func (s *State) applyToStoreInterval(t *record.Task, c *record.Complete, n *record.Namespace, v record.Verdict) (r record.Result, isDealtWith bool) {
 	s.steps.RecordShortage(t, c, s.moment())
 	s.steps.MeasureTask(t, c, s.blobs.Chunks, s.moment())
-	x := s.steps.StretchOf(t)
+	x := s.steps.StoreIntervalOf(t)
 	switch {
 	case x == nil:
 		return r, false
@@ -170,20 +172,20 @@ func (s *State) applyToStretch(t *record.Task, c *record.Complete, n *record.Nam
 // keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the draft.
 func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
 	s.steps.JudgeForFastPath(t, c, s.Level)
-	x := s.steps.StretchOf(t)
+	x := s.steps.StoreIntervalOf(t)
 	if x == nil {
 		s.change(n, t, &c.Delta)
 		return
 	}
-	h := &x.Stretch
+	h := &x.StoreInterval
 	h.Drafts[x.Positions[t.Namespace]]++
 	if c.Files != nil { // frames and models should not wait for the interval
 		h.Want(record.ByFiles)
 	}
 }
 
-// placeOnDraft assigns the first task of a namespace with a draft to the holder. If that worker cannot
-// take it, the stretch is lost, and the result is false.
+// placeOnDraft assigns the first task of a namespace with a draft to the holder. If that worker
+// cannot take it, the store interval is lost, and the result is false.
 func (s *State) placeOnDraft(n *record.Namespace, t *record.Task) bool {
 	holder := s.workers.Holder(n)
 	if s.Level >= since.RequestedStores && holder != nil && holder.Exclusive { // its suspect must end first
@@ -194,28 +196,28 @@ func (s *State) placeOnDraft(n *record.Namespace, t *record.Task) bool {
 		s.assignMore(n)
 		return true
 	}
-	s.steps.LoseStretch(s.steps.StretchOf(t), loops.DescribeLostHolder(n.Name), s.Clock)
+	s.steps.LoseStoreInterval(s.steps.StoreIntervalOf(t), loops.DescribeLostHolder(n.Name), s.Clock)
 	s.skip(t)
 	return false
 }
 
 // DraftOf returns the draft of a running task. It is zero for most tasks.
 func (s *State) DraftOf(t *record.Task) (d record.Draft) {
-	d.GuestSlots, d.StretchSlots = s.holders.Allowance(t)
+	d.GuestSlots, d.StoreIntervalSlots = s.holders.Allowance(t)
 	x := s.steps.Of(t)
 	if x == nil || !x.Has(t.Namespace) {
 		return d
 	}
 	d.Lent = x.LentTo(t, s.tasks, s.Level)
-	h := &x.Stretch
+	h := &x.StoreInterval
 	w := s.workers.Get(t.Worker)
 	mayActOutside := h.Cadence.IsDefault && w != nil && t.CanActOutside(w)
 	if (h.Every != 0 && !mayActOutside) || h.IsOpen() {
-		d.Cell, d.FallsBack, d.IsDefault = x.Task, s.Level >= since.DefaultStretches, h.Cadence.IsDefault
+		d.Cell, d.FallsBack, d.IsDefault = x.Task, s.Level >= since.DefaultStoreIntervals, h.Cadence.IsDefault
 	}
 	if h.IsOpen() {
 		ahead := slices.Index(s.namespaces.GetOrEmpty(t.Namespace).Tasks, t) // these were assigned before it
-		d.Stretch, d.Stores = h.Number, x.IsStoreTask(t)
+		d.StoreInterval, d.Stores = h.Number, x.IsStoreTask(t)
 		d.Count = h.Drafts[x.Positions[t.Namespace]] + uint64(max(ahead, 0))
 	}
 	if x.OpensFastPath(t) {
@@ -228,11 +230,11 @@ func (s *State) DraftOf(t *record.Task) (d record.Draft) {
 	return d
 }
 
-// DraftHolder returns the worker whose draft of a namespace belongs to a stretch. It returns "" if that
-// stretch is not open.
-func (s *State) DraftHolder(namespace string, stretch uint64) string {
+// DraftHolder returns the worker whose draft of a namespace belongs to a store interval. It returns
+// "" if that interval is not open.
+func (s *State) DraftHolder(namespace string, interval uint64) string {
 	x := s.steps.Members[namespace]
-	if x == nil || x.Stretch.Number != stretch {
+	if x == nil || x.StoreInterval.Number != interval {
 		return ""
 	}
 	return s.namespaces.GetOrEmpty(namespace).Worker
@@ -242,13 +244,13 @@ func (s *State) DraftHolder(namespace string, stretch uint64) string {
 // as a delta. The state checks that delta as usual, and keeps it in a record. The last report
 // decides the store.
 //
-// Suppose that round 40 ends a stretch that began after round 10. The members then go from their
-// content after round 10 to their content after round 40, each in one version. A store can also
-// come between two supersteps, and the rest of that round is then ordinary.
+// Suppose that round 40 ends a store interval that began after round 10. The members then go from
+// their content after round 10 to their content after round 40, each in one version. A store can
+// also come between two supersteps, and the rest of that round is then ordinary.
 
 // advanceStore creates a portion of the store's tasks, and decides the store when all have succeeded.
 func (s *State) advanceStore(x *loops.Step) {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	for h.Cursor < uint64(len(x.Group)) && s.mayDo(record.Stepping) {
 		task, r := s.partOf(x, int(h.Cursor))
 		task.ID = x.StoreID(int(h.Cursor))
@@ -270,7 +272,7 @@ func (s *State) advanceStore(x *loops.Step) {
 func (s *State) acceptStore(x *loops.Step, t *record.Task, c *record.Complete) {
 	accepted := s.namespaces.Acceptance(t)
 	if !c.Delta.Empty() {
-		accepted.Version++ // the worker has it already, and dropStretch takes it back
+		accepted.Version++ // the worker has it already, and dropStoreInterval takes it back
 		for _, it := range c.Delta.Put {
 			s.blobs.Chunks.Pin(it.Manifest)
 		}
@@ -282,9 +284,9 @@ func (s *State) acceptStore(x *loops.Step, t *record.Task, c *record.Complete) {
 	s.finish(t, record.Succeeded, nil)
 }
 
-// advanceCommit applies the deltas of a decided store, and then closes the stretch.
+// advanceCommit applies the deltas of a decided store, and then closes the store interval.
 func (s *State) advanceCommit(x *loops.Step) {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	if s.mayDo(record.Reporting) {
 		s.applyStaged(x, loops.StorePortions*s.memory.Portion())
 	}
@@ -298,8 +300,8 @@ func (s *State) advanceCommit(x *loops.Step) {
 	}
 	x.MeasureStore(s.moment())
 	h.Pace.StopClock(s.Clock, &h.Pace.Store)
-	if hasPaid := x.Round > x.Done+1; hasPaid && s.Level >= since.DefaultStretches {
-		h.Wanted = record.NoCause // so the next round begins a stretch
+	if hasPaid := x.Round > x.Done+1; hasPaid && s.Level >= since.DefaultStoreIntervals {
+		h.Wanted = record.NoCause // so the next round begins a store interval
 	}
 	h.CatchUp.Setbacks -= min(h.CatchUp.Setbacks, 1)
 	h.Halvings -= min(h.Halvings, 1)
@@ -309,7 +311,7 @@ func (s *State) advanceCommit(x *loops.Step) {
 
 // applyStaged applies further deltas of a decided store, until they have changed so many bytes.
 func (s *State) applyStaged(x *loops.Step, limit uint64) {
-	h, before := &x.Stretch, s.namespaces.ChangedBytes
+	h, before := &x.StoreInterval, s.namespaces.ChangedBytes
 	defer s.spendBytes(record.Reporting, before)
 	for h.Cursor < uint64(len(x.Group)) && s.namespaces.ChangedBytes-before < limit {
 		position := int(h.Cursor)
@@ -328,8 +330,8 @@ func storeEveryAllowed(c *record.OpenStep, part *record.Submit, level uint64) re
 		return record.Result{Code: record.OK}
 	}
 	switch {
-	case level < since.StoredStretches:
-		return record.Refuse(record.Invalid, "--store-every (StoreEvery) needs feature level %d", since.StoredStretches)
+	case level < since.StoredIntervals:
+		return record.Refuse(record.Invalid, "--store-every (StoreEvery) needs feature level %d", since.StoredIntervals)
 	case c.Rounds == 0:
 		return record.Refuse(record.Invalid, "--store-every (StoreEvery) needs --rounds (Rounds)")
 	case c.StoreEvery < 0 || c.StoreEvery > record.MaxStoreEvery:
@@ -340,7 +342,7 @@ func storeEveryAllowed(c *record.OpenStep, part *record.Submit, level uint64) re
 	case record.ActsOutside(o.Needs):
 		return record.Refuse(record.Invalid, "with --store-every (StoreEvery) rounds can repeat, so they get no grant for the network or for writing: "+
 			"leave out one of the two, or keep the files that the rounds create")
-	case level >= since.DefaultStretches: // such loops have ordinary rounds, see mayRepeat
+	case level >= since.DefaultStoreIntervals: // such loops have ordinary rounds, see mayRepeat
 	case len(o.Imports()) > 0:
 		return record.Refuse(record.Invalid, "a loop with --store-every (StoreEvery) cannot import namespaces: send messages, or leave out the flag")
 	case o.FailAfterLosses > 0:
@@ -349,7 +351,8 @@ func storeEveryAllowed(c *record.OpenStep, part *record.Submit, level uint64) re
 	return record.Result{Code: record.OK}
 }
 
-// decideStore commits a stretch whose members have all reported their drafts, and lets its effects begin.
+// decideStore commits a store interval whose members have all reported their drafts, and lets its
+// effects begin.
 //
 // Other work may have taken an ID or used up a limit since their reports. Their senders would then have
 // failed, but the drafts have their changes. So the loop repeats that round as an ordinary one.
@@ -366,7 +369,7 @@ func (s *State) decideStore(x *loops.Step) {
 			return
 		}
 	}
-	x.Stretch.Enter(record.Committing)
+	x.StoreInterval.Enter(record.Committing)
 	for i, e := range list {
 		s.createSubtasks(e.Sender, e.Report, children[i])
 		if e.Report.Removes {
@@ -376,9 +379,9 @@ func (s *State) decideStore(x *loops.Step) {
 	}
 }
 
-// releaseMembers lets other tasks into the group of a stretch that ends.
+// releaseMembers lets other tasks into the group of a store interval that ends.
 func (s *State) releaseMembers(x *loops.Step) {
-	x.Stretch.Drafts = nil
+	x.StoreInterval.Drafts = nil
 	for _, name := range x.Group {
 		delete(s.steps.Members, name)
 		s.latecomers.MarkChanged(name)
@@ -388,17 +391,18 @@ func (s *State) releaseMembers(x *loops.Step) {
 	}
 }
 
-// makeRoomInMember ends the stretch of a namespace before another task than the loop's joins its line.
+// makeRoomInMember ends the store interval of a namespace before another task than the loop's joins
+// its line.
 func (s *State) makeRoomInMember(n *record.Namespace, t *record.Task) {
 	x := s.steps.Members[n.Name]
 	switch {
 	case x == nil || x == s.steps.Of(t):
-	case x.Stretch.Phase == record.Committing:
+	case x.StoreInterval.Phase == record.Committing:
 		s.applyStaged(x, math.MaxUint64)
 		s.steps.Changed(x, s.Clock)
 	case s.Level >= since.RequestedStores && !slices.Contains(t.OrderedLines(), n.Name): // it only reads the last store
 	default:
-		s.steps.LoseStretch(x, "task "+t.ID+" needed namespace "+n.Name+" at once", s.Clock)
+		s.steps.LoseStoreInterval(x, "task "+t.ID+" needed namespace "+n.Name+" at once", s.Clock)
 	}
 }
 
@@ -413,7 +417,8 @@ func (s *State) conflict(t *record.Task, a *record.Access) string {
 	return s.namespaces.Conflict(t, a)
 }
 
-// assignBound assigns the bound candidates that can start. It reports whether it has lost a stretch.
+// assignBound assigns the bound candidates that can start. It reports whether it has lost a store
+// interval.
 func (s *State) assignBound() (hasLost bool) {
 	for _, t := range s.holders.TakeBound(s.Level) {
 		farmAllows := s.assignsTasks() || (s.holders.PassesFullDisks(s.Level) && !s.pause.on)
@@ -455,18 +460,19 @@ func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
 		}
 		n.Loops = append(n.Loops, x.ID)
 		if !n.HasRounds && s.holders.CanStillStore(x) {
-			n.Awaited, n.Storing = x.ID, x.Stretch.Phase == record.Storing
-			n.HasRounds = x.HasUnstoredRounds() || x.Stretch.IsIn(record.OnFastPath) // the log lags behind a fast-path run
+			n.Awaited, n.Storing = x.ID, x.StoreInterval.Phase == record.Storing
+			n.HasRounds = x.HasUnstoredRounds() || x.StoreInterval.IsIn(record.OnFastPath) // the log lags behind a fast-path run
 		}
 	}
 	return n
 }
 
-// revokeStretch takes the drafts of a lost stretch from their workers. Each member gets a new epoch
-// with its next task. A holder that has reported its draft has a version that will get other content.
-func (s *State) revokeStretch(x *loops.Step) {
-	x.Stretch.Enter(record.Discarding)
-	if p := &x.Stretch.FastPath; p.Phase != record.NoFastPath {
+// revokeStoreInterval takes the drafts of a lost store interval from their workers. Each member
+// gets a new epoch with its next task. A holder that has reported its draft has a version that will
+// get other content.
+func (s *State) revokeStoreInterval(x *loops.Step) {
+	x.StoreInterval.Enter(record.Discarding)
+	if p := &x.StoreInterval.FastPath; p.Phase != record.NoFastPath {
 		s.emit(record.Effect{Kind: record.FastPathDropped, Version: p.Number})
 		*p = record.FastPath{}
 	}
@@ -482,10 +488,10 @@ func (s *State) revokeStretch(x *loops.Step) {
 	s.releaseMembers(x)
 }
 
-// dropStretch removes a portion of the tasks and deltas of a lost stretch. After the last portion,
-// the loop is at the end of its stored round.
-func (s *State) dropStretch(x *loops.Step) {
-	h := &x.Stretch
+// dropStoreInterval removes a portion of the tasks and deltas of a lost store interval. After the
+// last portion, the loop is at the end of its stored round.
+func (s *State) dropStoreInterval(x *loops.Step) {
+	h := &x.StoreInterval
 	for _, t := range slices.Backward(s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x })) {
 		if !s.mayDo(record.Stepping) {
 			return
@@ -514,23 +520,25 @@ func (s *State) dropStretch(x *loops.Step) {
 	x.Refusal, x.Refused, x.Stalled = "", false, nil
 }
 
-// The loss of a draft costs all rounds of its stretch, however young the running attempts are. So from the
-// level AwaitedStretches on, the farm waits for the stretches of a silent worker as for long attempts
-// (worker_loss.go). Such an AwaitedAttempt has the ID of the loop, and the number 0.
+// The loss of a draft costs all rounds of its store interval, however young the running attempts
+// are. So from the level AwaitedStoreIntervals on, the farm waits for the store intervals of a
+// silent worker as for long attempts (worker_loss.go). Such an AwaitedAttempt has the ID of the
+// loop, and the number 0.
 //
-// The worker keeps all attempts of an awaited stretch, and gets the next tasks of its drafts like a
-// draining worker (loops/drain.go). It receives them when it connects again.
+// The worker keeps all attempts of an awaited store interval, and gets the next tasks of its drafts
+// like a draining worker (loops/drain.go). It receives them when it connects again.
 
-// StretchesOn returns the loops that would lose rounds with a worker, with the log times at which their
-// stretches have begun. It returns nil at the feature levels at which the farm does not wait for them.
-func (s *State) StretchesOn(w *record.Worker) map[string]int64 {
-	if s.Level < since.AwaitedStretches {
+// StoreIntervalsOn returns the loops that would lose rounds with a worker, with the log times at
+// which their store intervals have begun. It returns nil at the feature levels at which the farm
+// does not wait for them.
+func (s *State) StoreIntervalsOn(w *record.Worker) map[string]int64 {
+	if s.Level < since.AwaitedStoreIntervals {
 		return nil
 	}
 	began := map[string]int64{}
 	for _, x := range s.steps.Loops {
 		if s.holders.DraftsOn(x, w) > 0 {
-			began[x.ID] = x.Stretch.Began
+			began[x.ID] = x.StoreInterval.Began
 		}
 	}
 	return began

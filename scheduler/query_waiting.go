@@ -19,7 +19,7 @@ func (s *State) WaitsFor(t *record.Task) string {
 	n := cmp.Or(t.BehindIn(), s.namespaces.Get(t.Home()))
 	switch {
 	case t.State == record.Running:
-		return describeAwaitedAttempt(s.workers.Get(t.Worker), t, s.steps.StretchOf(t))
+		return describeAwaitedAttempt(s.workers.Get(t.Worker), t, s.steps.StoreIntervalOf(t))
 	case t.State != record.Queued:
 		return ""
 	case s.pause.on:

@@ -52,7 +52,7 @@ func (s *State) applyReport(t *record.Task, c *record.Complete, n *record.Namesp
 	if v.Checked.Code == record.Missing {
 		return v.Checked // the attempt stays current, and the worker reports it again
 	}
-	if r, isDealtWith := s.applyToStretch(t, c, n, v); isDealtWith {
+	if r, isDealtWith := s.applyToStoreInterval(t, c, n, v); isDealtWith {
 		return r
 	}
 	s.revokeLoser(t, c)
@@ -153,7 +153,7 @@ func (s *State) endAttempt(t *record.Task, c *record.Complete, children []*recor
 		t.Failures += 1 + s.steps.TakeUsedRetries(t)
 		f := record.DecodeFailure(c.Cause)
 		t.AddFailure(f, c.Cause)
-		hasRetry := t.Failures <= t.RetriesAfter(f.Kind) && s.steps.StretchOf(t) == nil // a stretch repeats as a whole
+		hasRetry := t.Failures <= t.RetriesAfter(f.Kind) && s.steps.StoreIntervalOf(t) == nil // a store interval repeats as a whole
 		if c.Status == record.Failure && hasRetry && !t.Cancelling {
 			t.InputsDone = 0
 			t.KeepOutcome(c.Outcome, s.Level)
@@ -323,7 +323,7 @@ func (s *State) judgeReport(t *record.Task, c *record.Complete, n *record.Namesp
 	if r := s.completeAllowed(c, n); r.Code != record.OK {
 		return refusedVerdict(c, r, r.Detail)
 	}
-	v := record.Verdict{Report: c, Parts: c.Parts, Checked: s.steps.StretchesAllow(t, c, s.moment())}
+	v := record.Verdict{Report: c, Parts: c.Parts, Checked: s.steps.StoreIntervalsAllow(t, c, s.moment())}
 	if v.Checked.Code == record.OK {
 		v.Rerun, v.RerunBy, v.Checked = s.checkSharing(t, c)
 	}

@@ -27,8 +27,8 @@ func (s *State) advanceStep(x *loops.Step) {
 		return
 	}
 	defer s.holders.CountFastPathMembers(x)
-	if x.Stretch.Phase == record.Lost {
-		s.revokeStretch(x)
+	if x.StoreInterval.Phase == record.Lost {
+		s.revokeStoreInterval(x)
 	}
 	if s.pause.on && !x.Ending {
 		s.putOffStep(x)
@@ -40,11 +40,11 @@ func (s *State) advanceStep(x *loops.Step) {
 	if x.IsIdle() && x.Active+record.ClientPatience <= s.Clock {
 		x.Seal()
 	}
-	if x.Stretch.Phase == record.Discarding {
-		s.dropStretch(x)
+	if x.StoreInterval.Phase == record.Discarding {
+		s.dropStoreInterval(x)
 	}
 	switch {
-	case x.Stretch.Phase == record.Discarding:
+	case x.StoreInterval.Phase == record.Discarding:
 	case x.Ending:
 		s.footholds.ReleaseIfHalted(x, s.moment()) // afterwards a removed loop would look like a running one
 		s.endTasksOf(x)
@@ -68,7 +68,7 @@ func (s *State) advanceStep(x *loops.Step) {
 		s.ledgers.SaveRounds(x)
 		x.ReleaseCode(&s.blobs, s.Clock)
 		s.steps.Close(x, s.Clock)
-	case !s.mayDo(record.Stepping), x.Stretch.Phase == record.Committing:
+	case !s.mayDo(record.Stepping), x.StoreInterval.Phase == record.Committing:
 		s.steps.SetWake(x, max(s.Clock, 1))
 	default:
 		s.steps.SetWake(x, x.NextTimeout(s.Clock))
@@ -143,7 +143,7 @@ func (s *State) leaveStep(t *record.Task) {
 	s.steps.Count(t, -1)
 	k.Phase = record.Arriving
 	s.steps.StepEvent(t, s.Clock)
-	s.steps.LeaveStretch(x, t, s.moment())
+	s.steps.LeaveStoreInterval(x, t, s.moment())
 	if k.InLoop && !t.IsPart() && t.State == record.Succeeded {
 		s.steps.Counts.Messages++
 	}

@@ -55,9 +55,9 @@ func (s *State) openStep(c *record.OpenStep) record.Result {
 func (s *State) beginStep(c *record.OpenStep, old *loops.Step) record.Result {
 	x := &loops.Step{ID: c.ID, Group: c.Group, Members: make([]loops.MemberFlags, len(c.Group))}
 	x.By, x.Began, x.Rounds = s.access.Actor, s.Clock, c.Rounds
-	x.Stretch.Cadence.HasDefault = x.IsLoop() && s.Level >= since.DefaultStretches
+	x.StoreInterval.Cadence.HasDefault = x.IsLoop() && s.Level >= since.DefaultStoreIntervals
 	if x.IsLoop() {
-		x.Stretch.SetStoreEvery(c.StoreEvery, c.Task, s.Level)
+		x.StoreInterval.SetStoreEvery(c.StoreEvery, c.Task, s.Level)
 	}
 	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.SpaceForStep(x)); r.Code != record.OK {
 		return r
@@ -156,7 +156,7 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	s.steps.Reopen(x, s.Clock)
 	loops.MarkResets(&s.namespaces, x)
 	recordsLoss := s.Level >= since.LastingArguments && s.Level < since.LentToMessages
-	if losesStoreEvery := x.Stretch.StatedStoreEvery() != 0 && c.StoreEvery == 0; losesStoreEvery && recordsLoss {
+	if losesStoreEvery := x.StoreInterval.StatedStoreEvery() != 0 && c.StoreEvery == 0; losesStoreEvery && recordsLoss {
 		x.HadStoreEvery = true
 	}
 	x.Rounds, x.Stopping = c.Rounds, false
@@ -168,9 +168,9 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 		x.Refusal, x.Refused = "", false
 		s.setStepTask(x, task)
 		x.BeginResume(s.Order)
-		x.Stretch.ForgetCode()
+		x.StoreInterval.ForgetCode()
 	}
-	x.Stretch.SetStoreEvery(c.StoreEvery, x.Task, s.Level)
+	x.StoreInterval.SetStoreEvery(c.StoreEvery, x.Task, s.Level)
 	return record.Result{Code: record.OK}
 }
 
@@ -384,7 +384,7 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 func (s *State) skipMessage(t *record.Task) record.Result {
 	switch {
 	case t != nil && s.steps.StandsForMessage(t):
-		s.steps.Of(t).Stretch.CatchUp.IsSkipped = true
+		s.steps.Of(t).StoreInterval.CatchUp.IsSkipped = true
 		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
 		return record.Result{Code: record.OK}
 	case t == nil || !t.StallsLoop() || t.IsPart():
@@ -449,7 +449,7 @@ func (s *State) RetryOfLoop(id, by string) (*record.OpenStep, record.Result) {
 		return nil, record.Refuse(record.Conflict, "loop %s has been stopped for so long that farm has released its program and files: "+
 			"repeat its command with --id %[1]s", id)
 	}
-	c := &record.OpenStep{ID: id, Group: x.Group, Resume: true, Rounds: x.Rounds, Task: x.Task.AsStepTask(), StoreEvery: x.Stretch.StatedStoreEvery()}
+	c := &record.OpenStep{ID: id, Group: x.Group, Resume: true, Rounds: x.Rounds, Task: x.Task.AsStepTask(), StoreEvery: x.StoreInterval.StatedStoreEvery()}
 	return c, record.Result{Code: record.OK}
 }
 

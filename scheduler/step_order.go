@@ -203,9 +203,9 @@ func (s *State) withholdAgain(x *loops.Step, name string) {
 func (s *State) mustFollow(t *record.Task, place uint64) bool {
 	f := &s.latecomers
 	switch {
-	case s.steps.StretchBefore(t) != nil, s.steps.RoundBefore(t) != nil:
+	case s.steps.StoreIntervalBefore(t) != nil, s.steps.RoundBefore(t) != nil:
 		return true
-	case s.Level < since.OrderedMessages, f.IsIdle(), s.steps.StretchOf(t) != nil:
+	case s.Level < since.OrderedMessages, f.IsIdle(), s.steps.StoreIntervalOf(t) != nil:
 		return false
 	}
 	if f.WaitsAside(t) || f.OfSteps.HasEarlier(t) {

@@ -28,7 +28,7 @@ func (s *State) describeStep(x *loops.Step) *record.StepInfo {
 		Cells: x.Parts, Messages: x.Live - x.Parts, Undone: x.IsUndoneForGood(), Removed: x.Removed, Kept: x.Kept,
 		State: s.loopState(x), Rounds: x.Rounds, Done: x.Done, Stopping: x.Stopping, Agreed: x.Agreed,
 		Failures: x.Failed, Refusal: x.Refusal, Blocked: cmp.Or(s.steps.DescribeSuperstepBlock(x, s.blocked.ByNamespace), s.describeStandstill(x)),
-		Steerable: x.IsSteerable(), Cutting: x.Cut.IsOrdered(), RoundTime: x.Stretch.Pace.Round, StretchInfo: x.DescribeStretches()}
+		Steerable: x.IsSteerable(), Cutting: x.Cut.IsOrdered(), RoundTime: x.StoreInterval.Pace.Round, StoreIntervalInfo: x.DescribeStoreIntervals()}
 }
 
 // loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so
@@ -43,7 +43,7 @@ func (s *State) loopState(x *loops.Step) record.TaskState {
 		return record.Succeeded
 	case x.IsStopped():
 		return record.Cancelled
-	case x.Stretch.Phase != record.Closed:
+	case x.StoreInterval.Phase != record.Closed:
 		return record.Running
 	case !x.NeedsRepair() || x.ResumeFrom != 0, x.LacksParts() && x.Refusal == "":
 		return record.Running
@@ -99,7 +99,7 @@ func (s *State) Loops(token *record.Token) (list []*record.StepInfo) {
 // with this namespace that are in the middle of a round.
 func (s *State) StepsIn(namespace string) (hasPart bool, loops []string) {
 	for _, x := range s.steps.Loops {
-		isUnfinished := x.Round > x.Done || x.IsPausing() || x.Failed > 0 // a failure in a stretch has dropped its round
+		isUnfinished := x.Round > x.Done || x.IsPausing() || x.Failed > 0 // a failure in a store interval has dropped its round
 		if _, inGroup := x.Positions[namespace]; inGroup && isUnfinished && !x.Undone {
 			loops = append(loops, x.ID)
 		}
@@ -209,7 +209,7 @@ func (s *State) describeStandstill(x *loops.Step) string {
 	isGivenUp := x.Ending || x.Undone
 	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp
 	hasOtherReason := x.NeedsRepair() || x.Refusal != "" || s.pause.on
-	willAdvance := x.Admitted > 0 || x.Wake != 0 || x.Pending || x.Stretch.IsIn(record.OnFastPath)
+	willAdvance := x.Admitted > 0 || x.Wake != 0 || x.Pending || x.StoreInterval.IsIn(record.OnFastPath)
 	if !isInRound || hasOtherReason || willAdvance {
 		return ""
 	}
@@ -276,15 +276,15 @@ func (s *State) FastPaths(now int64) (list []record.FastPathInfo) {
 	at := s.moment()
 	at.Now = max(at.Now, now)
 	for _, x := range s.steps.Loops {
-		h := &x.Stretch
+		h := &x.StoreInterval
 		if !h.IsIn(record.OnFastPath) && !h.IsIn(record.ReportingFastPath) {
 			continue
 		}
 		v := record.FastPathInfo{Loop: x.ID, Number: h.FastPath.Number, Group: x.Group, Round: x.Round, Told: h.FastPath.Told, Ended: h.IsIn(record.ReportingFastPath)}
 		v.Attached = x.Task.Options.Attached
 		if !v.Ended {
-			v.Last, v.Until, v.Stops = x.LastOfStretch(), h.DueAt(), x.StopsAfterRound() || x.Cut.IsOrdered()
-			v.EndsWithRound = v.Stops || s.obstacleToStretch(x) != record.NoCause
+			v.Last, v.Until, v.Stops = x.LastOfStoreInterval(), h.DueAt(), x.StopsAfterRound() || x.Cut.IsOrdered()
+			v.EndsWithRound = v.Stops || s.obstacleToStoreInterval(x) != record.NoCause
 			v.EndsWithSuperstep = !s.callsPassFreely(x)
 			s.holders.JudgeFastPath(x, &v, at)
 		}

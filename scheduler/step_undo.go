@@ -36,7 +36,7 @@ func (s *State) changeStep(c *record.ChangeStep) record.Result {
 	default:
 		x.Ending, x.Undone = true, c.Change == record.UndoStep
 		x.Sealed, x.ResumeFrom = false, 0
-		s.steps.AbandonStretch(x, s.Clock)
+		s.steps.AbandonStoreInterval(x, s.Clock)
 		x.TookBack = x.TookBack || x.IsLoop() || x.Live > 0 || len(loops.MembersToRestore(&s.namespaces, x)) > 0
 		if !x.IsLoop() {
 			x.UndoneBy = s.access.Actor
@@ -69,7 +69,7 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 		return r
 	}
 	running := s.runningWhere(func(t *record.Task) bool { return s.steps.Of(t) == x })
-	if len(running) > 0 || x.Stretch.Phase == record.Committing || x.Stretch.IsIn(record.OnFastPath) {
+	if len(running) > 0 || x.StoreInterval.Phase == record.Committing || x.StoreInterval.IsIn(record.OnFastPath) {
 		if x.IsLoop() {
 			return record.Refuse(record.Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.ID)
 		}

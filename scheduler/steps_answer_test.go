@@ -140,9 +140,9 @@ func TestRequestKeepsTheRetriesOfItsLevel(t *testing.T) {
 	}
 }
 
-// The members of a loop with stretches cannot send requests, but the receivers of their messages can.
-// The loop stores before such a message runs, so an answer drops no stretch.
-func TestAnswerInALoopWithStretches(t *testing.T) {
+// The members of a loop with store intervals cannot send requests, but the receivers of their
+// messages can. The loop stores before such a message runs, so an answer drops no interval.
+func TestAnswerInALoopWithStoreIntervals(t *testing.T) {
 	loop := payingLoop(4, false)
 	loop.StoreEvery = 60 * record.Second
 	s := newAskingLoop(t, since.SingleAnswers, loop, 0)

@@ -22,8 +22,8 @@ import (
 
 const fastPathLoopRounds = 30
 
-func newFastPathScene(t *testing.T) *stretchScene {
-	s := newStretchSceneOfLevel(t, since.FastPathRounds)
+func newFastPathScene(t *testing.T) *storeIntervalScene {
+	s := newStoreIntervalSceneOfLevel(t, since.FastPathRounds)
 	s.mayUseFastPath = true
 	t.Cleanup(func() {
 		if err := CheckInvariants(s.state); err != nil {
@@ -34,15 +34,15 @@ func newFastPathScene(t *testing.T) *stretchScene {
 }
 
 // newFastPath returns a scene in which the first fast-path run has just begun.
-func newFastPath(t *testing.T) *stretchScene {
+func newFastPath(t *testing.T) *storeIntervalScene {
 	s := newFastPathScene(t)
-	s.do(stretchedLoop(fastPathLoopRounds, false))
+	s.do(intervalLoop(fastPathLoopRounds, false))
 	s.runToEnd()
 	return s
 }
 
 // fastPath returns the fast-path run that waits for the leader.
-func (s *stretchScene) fastPath() record.FastPathInfo {
+func (s *storeIntervalScene) fastPath() record.FastPathInfo {
 	s.t.Helper()
 	list := s.state.FastPaths(s.now)
 	if len(list) != 1 || list[0].Ended {
@@ -52,13 +52,13 @@ func (s *stretchScene) fastPath() record.FastPathInfo {
 }
 
 // progress returns the next command of the leader.
-func (s *stretchScene) progress(round uint64, notes ...record.FastPathNote) *record.AdvanceFastPath {
+func (s *storeIntervalScene) progress(round uint64, notes ...record.FastPathNote) *record.AdvanceFastPath {
 	s.t.Helper()
 	v := s.fastPath()
 	return &record.AdvanceFastPath{Loop: "l", FastPath: v.Number, Serial: v.Told + 1, Round: round, Notes: notes}
 }
 
-func (s *stretchScene) endFastPath(round uint64, end record.FastPathEnd) {
+func (s *storeIntervalScene) endFastPath(round uint64, end record.FastPathEnd) {
 	s.t.Helper()
 	c := s.progress(round)
 	c.End = &end
@@ -67,7 +67,7 @@ func (s *stretchScene) endFastPath(round uint64, end record.FastPathEnd) {
 }
 
 // runFastPathToSuccess lets each further fast-path run execute all rounds, and checks the result.
-func (s *stretchScene) runFastPathToSuccess() {
+func (s *storeIntervalScene) runFastPathToSuccess() {
 	s.t.Helper()
 	for s.runToEnd(); len(s.state.FastPaths(0)) > 0; s.runToEnd() {
 		s.endFastPath(s.loop().Rounds, record.FastPathEnd{Superstep: 1})
@@ -75,7 +75,7 @@ func (s *stretchScene) runFastPathToSuccess() {
 	s.wantRounds(record.Succeeded, s.loop().Rounds)
 }
 
-func (s *stretchScene) wantFastPathFrom(round uint64) {
+func (s *storeIntervalScene) wantFastPathFrom(round uint64) {
 	s.t.Helper()
 	s.runToEnd()
 	if got := s.fastPath().Round; got != round {
@@ -88,7 +88,7 @@ func noteOf(round, position uint64, isPart bool, o *api.Outcome) record.FastPath
 	return record.FastPathNote{Round: round, Position: position, IsPart: isPart, Outcome: b}
 }
 
-func (s *stretchScene) wantOutput(token *record.Token, want string) {
+func (s *storeIntervalScene) wantOutput(token *record.Token, want string) {
 	s.t.Helper()
 	var got []string
 	for _, e := range s.state.Journal("l", token, record.JournalQuery{Output: true}).Output {
@@ -132,10 +132,10 @@ func TestFastPathReturnsToTheLogInAnySuperstep(t *testing.T) {
 
 func TestNextFastPathContinuesTheDrafts(t *testing.T) {
 	s := newFastPath(t)
-	first, stretch := s.fastPath().Number, s.state.steps.Open["l"].Stretch.Number
+	first, interval := s.fastPath().Number, s.state.steps.Open["l"].StoreInterval.Number
 	s.endFastPath(9, record.FastPathEnd{})
 	s.wantFastPathFrom(10)
-	if s.fastPath().Number == first || s.state.steps.Open["l"].Stretch.Number != stretch {
+	if s.fastPath().Number == first || s.state.steps.Open["l"].StoreInterval.Number != interval {
 		t.Errorf("the sprint is %+v", s.fastPath())
 	}
 	s.wantRounds(record.Running, 1)
@@ -143,7 +143,7 @@ func TestNextFastPathContinuesTheDrafts(t *testing.T) {
 
 func TestLateOpeningReportIsNotTheReportOfItsRound(t *testing.T) {
 	s := newFastPathScene(t)
-	s.do(stretchedLoop(9, false))
+	s.do(intervalLoop(9, false))
 	s.runToRound(2)
 	late := s.reportIn("c0")
 	s.do(late)
@@ -156,7 +156,7 @@ func TestLateOpeningReportIsNotTheReportOfItsRound(t *testing.T) {
 
 func TestOpeningTaskMustRunNoCode(t *testing.T) {
 	s := newFastPathScene(t)
-	s.do(stretchedLoop(9, false))
+	s.do(intervalLoop(9, false))
 	s.runToRound(2)
 	c := s.reportIn("c0")
 	c.Submits = []*record.Submit{messageOf(s.state.Head("c0"), "c1", "early")}
@@ -166,25 +166,25 @@ func TestOpeningTaskMustRunNoCode(t *testing.T) {
 }
 
 func TestLoopsThatAvoidTheFastPath(t *testing.T) {
-	limit := func(name string) func(*stretchScene, *record.OpenStep) {
-		return func(s *stretchScene, c *record.OpenStep) {
+	limit := func(name string) func(*storeIntervalScene, *record.OpenStep) {
+		return func(s *storeIntervalScene, c *record.OpenStep) {
 			c.Task.Options = &record.TaskOptions{Queue: "sim"}
 			s.do(&record.SetQueue{Name: name, Concurrency: new(uint32(100))})
 		}
 	}
-	for name, prepare := range map[string]func(*stretchScene, *record.OpenStep){
-		"without the flag":         func(_ *stretchScene, c *record.OpenStep) { c.StoreEvery = 0 },
-		"one round is left":        func(_ *stretchScene, c *record.OpenStep) { c.Rounds = 2 },
-		"older worker":             func(s *stretchScene, _ *record.OpenStep) { s.replaceWorker(asMachineOfLevel10) },
+	for name, prepare := range map[string]func(*storeIntervalScene, *record.OpenStep){
+		"without the flag":         func(_ *storeIntervalScene, c *record.OpenStep) { c.StoreEvery = 0 },
+		"one round is left":        func(_ *storeIntervalScene, c *record.OpenStep) { c.Rounds = 2 },
+		"older worker":             func(s *storeIntervalScene, _ *record.OpenStep) { s.replaceWorker(asMachineOfLevel10) },
 		"limit for the parts":      limit("sim"),
 		"limit for their messages": limit(record.DefaultQueue),
-		"limit for the key": func(s *stretchScene, c *record.OpenStep) {
+		"limit for the key": func(s *storeIntervalScene, c *record.OpenStep) {
 			c.Task.Options = &record.TaskOptions{Key: "k"}
 			s.do(&record.SetQueue{Name: record.DefaultQueue, KeyConcurrency: new(uint32(100))})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, c := newFastPathScene(t), stretchedLoop(9, false)
+			s, c := newFastPathScene(t), intervalLoop(9, false)
 			prepare(s, c)
 			s.do(c)
 			s.wantSuccess()
@@ -192,9 +192,9 @@ func TestLoopsThatAvoidTheFastPath(t *testing.T) {
 		})
 	}
 	t.Run("level 10", func(t *testing.T) {
-		s := newStretchScene(t)
+		s := newStoreIntervalScene(t)
 		s.mayUseFastPath = true
-		s.do(stretchedLoop(9, false))
+		s.do(intervalLoop(9, false))
 		s.refused(&record.AdvanceFastPath{Loop: "l", Serial: 1, Round: 1}, record.Stale, "not in that sprint")
 		s.wantSuccess()
 	})
@@ -249,7 +249,7 @@ func TestShortFastPathsBecomeRarer(t *testing.T) {
 
 func TestOlderWorkerGetsNoOpeningTask(t *testing.T) {
 	s := newFastPathScene(t)
-	s.do(stretchedLoop(9, false))
+	s.do(intervalLoop(9, false))
 	s.runToRound(2)
 	s.replaceWorker(asMachineOfLevel10)
 	for _, task := range s.heads() {
@@ -263,7 +263,7 @@ func TestOlderWorkerGetsNoOpeningTask(t *testing.T) {
 
 func TestIdleOlderWorkerDelaysAFastPathByOneRound(t *testing.T) {
 	s := newFastPathScene(t)
-	s.do(stretchedLoop(9, false))
+	s.do(intervalLoop(9, false))
 	old := s.worker("old")
 	asMachineOfLevel10(old)
 	s.do(old)
@@ -292,7 +292,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: []string{"c0"}, Queues: []string{"*"}}}
 	tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
 	s.state.Worker("w").By = "t"
-	if s.state.holders.CanUseFastPath(x, tokens) || s.state.holders.BeginFastPath(x, tokens, s.now) || x.Stretch.Phase != record.Lost {
+	if s.state.holders.CanUseFastPath(x, tokens) || s.state.holders.BeginFastPath(x, tokens, s.now) || x.StoreInterval.Phase != record.Lost {
 		t.Error("the sprint begins")
 	}
 	s.state.Worker("w").By = ""
@@ -300,7 +300,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 }
 
 // giveLoopAToken moves the parts of the loop to the queue "sim", and gives it a token for some queues.
-func (s *stretchScene) giveLoopAToken(queues string) {
+func (s *storeIntervalScene) giveLoopAToken(queues string) {
 	x := s.state.steps.Open["l"]
 	x.By, x.Task.Options.Queue = "t", "sim"
 	s.state.access.Tokens.Put(&record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: []string{queues}}})
@@ -309,28 +309,30 @@ func (s *stretchScene) giveLoopAToken(queues string) {
 func TestReasonsToEndAFastPath(t *testing.T) {
 	const goesOn, withRound, withSuperstep = "", "round", "wave"
 	for name, row := range map[string]struct {
-		cause func(*stretchScene)
+		cause func(*storeIntervalScene)
 		want  string
 	}{
-		"nothing":              {func(*stretchScene) {}, goesOn},
-		"stop":                 {func(s *stretchScene) { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }, withRound},
-		"other work":           {func(s *stretchScene) { s.call("read", "c1") }, withRound},
-		"work elsewhere":       {func(s *stretchScene) { s.call("read", "other") }, goesOn},
-		"drain":                {func(s *stretchScene) { s.drain("w") }, withRound},
-		"far end":              {func(s *stretchScene) { s.endIn("w", 20*record.Second) }, goesOn},
-		"paused queue":         {func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)}) }, withSuperstep},
-		"new limit":            {func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))}) }, withSuperstep},
-		"other queue":          {func(s *stretchScene) { s.do(&record.SetQueue{Name: "other", Paused: new(true)}) }, goesOn},
-		"full disk":            {func(s *stretchScene) { s.do(&record.SetFull{Reason: "n1"}) }, withSuperstep},
-		"revoked token":        {func(s *stretchScene) { s.state.steps.Open["l"].By = "revoked" }, withSuperstep},
-		"new worker":           {func(s *stretchScene) { s.do(s.worker("spare")) }, goesOn},
-		"token for all queues": {func(s *stretchScene) { s.giveLoopAToken("*") }, goesOn},
-		"token for its parts":  {func(s *stretchScene) { s.giveLoopAToken("sim") }, withSuperstep},
-		"near end, and no entry": {func(s *stretchScene) {
+		"nothing":        {func(*storeIntervalScene) {}, goesOn},
+		"stop":           {func(s *storeIntervalScene) { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }, withRound},
+		"other work":     {func(s *storeIntervalScene) { s.call("read", "c1") }, withRound},
+		"work elsewhere": {func(s *storeIntervalScene) { s.call("read", "other") }, goesOn},
+		"drain":          {func(s *storeIntervalScene) { s.drain("w") }, withRound},
+		"far end":        {func(s *storeIntervalScene) { s.endIn("w", 20*record.Second) }, goesOn},
+		"paused queue":   {func(s *storeIntervalScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)}) }, withSuperstep},
+		"new limit": {func(s *storeIntervalScene) {
+			s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))})
+		}, withSuperstep},
+		"other queue":          {func(s *storeIntervalScene) { s.do(&record.SetQueue{Name: "other", Paused: new(true)}) }, goesOn},
+		"full disk":            {func(s *storeIntervalScene) { s.do(&record.SetFull{Reason: "n1"}) }, withSuperstep},
+		"revoked token":        {func(s *storeIntervalScene) { s.state.steps.Open["l"].By = "revoked" }, withSuperstep},
+		"new worker":           {func(s *storeIntervalScene) { s.do(s.worker("spare")) }, goesOn},
+		"token for all queues": {func(s *storeIntervalScene) { s.giveLoopAToken("*") }, goesOn},
+		"token for its parts":  {func(s *storeIntervalScene) { s.giveLoopAToken("sim") }, withSuperstep},
+		"near end, and no entry": {func(s *storeIntervalScene) {
 			s.endIn("w", 20*record.Second)
 			s.now += 18 * record.Second
 		}, withRound},
-		"end, and slow rounds": {func(s *stretchScene) {
+		"end, and slow rounds": {func(s *storeIntervalScene) {
 			s.endIn("w", 20*record.Second)
 			c := s.progress(3)
 			c.Slowest = 9 * record.Second
@@ -365,7 +367,7 @@ func TestRoundThatAFastPathHasBegunCountsForThePace(t *testing.T) {
 	s.endFastPath(9, record.FastPathEnd{Elapsed: 5 * record.Second})
 	s.wait(3 * record.Second)
 	s.runToEnd()
-	if got := s.state.steps.Open["l"].Stretch.Pace.Round; got != 8*record.Second {
+	if got := s.state.steps.Open["l"].StoreInterval.Pace.Round; got != 8*record.Second {
 		t.Errorf("a round takes %d", got)
 	}
 }
@@ -404,35 +406,35 @@ func TestFailureOnTheFastPathNamesItsRound(t *testing.T) {
 	if x := s.state.StepDetails("l", nil); x.FailedRound != 9 || x.Losses != 0 || x.Failed[0].ID != x.CellIDs[1] {
 		t.Errorf("the loop is %+v", x)
 	}
-	s.do(stretchedLoop(fastPathLoopRounds, true))
+	s.do(intervalLoop(fastPathLoopRounds, true))
 	s.runFastPathToSuccess()
 }
 
 func TestLossesOfAFastPath(t *testing.T) {
-	for cause, lose := range map[string]func(*stretchScene){
-		"the leader has changed": func(s *stretchScene) {
+	for cause, lose := range map[string]func(*storeIntervalScene){
+		"the leader has changed": func(s *storeIntervalScene) {
 			c := s.progress(9)
 			c.Serial, c.Lost = 1, "the leader has changed"
 			s.do(c)
 		},
-		"c0 was lost": func(s *stretchScene) {
+		"c0 was lost": func(s *storeIntervalScene) {
 			s.restartWorker()
 			c := s.progress(9)
 			c.Lost = s.fastPath().Lost
 			s.do(c)
 		},
-		"lowered its rounds": func(s *stretchScene) {
-			s.do(stretchedLoop(10, false))
+		"lowered its rounds": func(s *storeIntervalScene) {
+			s.do(intervalLoop(10, false))
 			s.do(s.progress(11))
 		},
-		"miscounted": func(s *stretchScene) { s.do(s.progress(7)) },
-		"miscounted the": func(s *stretchScene) {
+		"miscounted": func(s *storeIntervalScene) { s.do(s.progress(7)) },
+		"miscounted the": func(s *storeIntervalScene) {
 			c := s.progress(9)
 			c.Serial++
 			s.do(c)
 		},
-		"miscounted the rounds": func(s *stretchScene) { s.do(s.progress(9, record.FastPathNote{Round: 9, Position: 3})) },
-		"miscounted the rounds since": func(s *stretchScene) {
+		"miscounted the rounds": func(s *storeIntervalScene) { s.do(s.progress(9, record.FastPathNote{Round: 9, Position: 3})) },
+		"miscounted the rounds since": func(s *storeIntervalScene) {
 			c := s.progress(9)
 			c.End = &record.FastPathEnd{Superstep: record.MaxMessageDepth}
 			s.do(c)
@@ -476,7 +478,7 @@ func TestRestoredFarmRepeatsTheRoundsOfAFastPath(t *testing.T) {
 
 func TestNotesOfAFastPathReachTheJournalOnce(t *testing.T) {
 	s := newFastPathScene(t)
-	loop := stretchedLoop(9, false)
+	loop := intervalLoop(9, false)
 	loop.Task.Options = &record.TaskOptions{Queue: "sim"}
 	s.do(loop)
 	s.runToEnd()
@@ -533,7 +535,7 @@ func TestRoundsOfAFastPathEndTheStreakOfStores(t *testing.T) {
 		s.call(fmt.Sprint("read", i), "c0")
 		s.endFastPath(s.fastPath().Round+6, record.FastPathEnd{Superstep: 1})
 		s.do(&record.Cancel{ID: fmt.Sprint("read", i)})
-		s.state.steps.Open["l"].Stretch.Wanted = record.ByFiles
+		s.state.steps.Open["l"].StoreInterval.Wanted = record.ByFiles
 		s.runToEnd()
 	}
 	if x := s.loop(); x.Done != 22 || x.StoresBecause != "" {
@@ -541,7 +543,7 @@ func TestRoundsOfAFastPathEndTheStreakOfStores(t *testing.T) {
 	}
 }
 
-func (s *stretchScene) reportWithMessages(count int) *record.Complete {
+func (s *storeIntervalScene) reportWithMessages(count int) *record.Complete {
 	c := s.reportIn("c0")
 	for i := range count {
 		c.Submits = append(c.Submits, &record.Submit{ID: fmt.Sprint("l/m", i), Namespace: "c1", Kind: record.Run})
@@ -567,9 +569,9 @@ func TestReportOfAFastPathHasTheMessagesOfManyCalls(t *testing.T) {
 
 func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 	const cause = "the messages and the output of namespace c0 in one wave did not fit into the log at once"
-	for detail, report := range map[string]func(*stretchScene) *record.Complete{
-		"the task submits": func(s *stretchScene) *record.Complete { return s.reportWithMessages(loops.MaxUndelivered + 1) },
-		"it has sent too much": func(s *stretchScene) *record.Complete {
+	for detail, report := range map[string]func(*storeIntervalScene) *record.Complete{
+		"the task submits": func(s *storeIntervalScene) *record.Complete { return s.reportWithMessages(loops.MaxUndelivered + 1) },
+		"it has sent too much": func(s *storeIntervalScene) *record.Complete {
 			c := s.reportIn("c0")
 			c.Status, c.Oversized, c.Cause = record.DraftLost, true, "it has sent too much"
 			return c

@@ -12,7 +12,7 @@ import (
 	"farm/scheduler/since"
 )
 
-func forEachStretch(t *testing.T, test func(*testing.T, simulation)) {
+func forEachStoreInterval(t *testing.T, test func(*testing.T, simulation)) {
 	for _, name := range []string{"drafts", "sprint"} {
 		t.Run(name, func(t *testing.T) { test(t, kindsOfLoop[name]) })
 	}
@@ -49,7 +49,7 @@ func TestUrgentJobWaitsForTheStore(t *testing.T) {
 			queue: &record.SetQueue{Name: "sim", Rate: &record.Rate{Count: 40, Period: record.Second, Burst: 1}}, running: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			forEachStretch(t, func(t *testing.T, x simulation) {
+			forEachStoreInterval(t, func(t *testing.T, x simulation) {
 				for _, reloads := range []bool{false, true} {
 					f := newSharedFarm(t, since.FirmAnchors, c.slots...)
 					if c.queue != nil {
@@ -72,7 +72,7 @@ func TestUrgentJobWaitsForTheStore(t *testing.T) {
 
 // The job's inputs are fewer than the workers would get in advance, so they must not hide there from the review.
 func TestUrgentJobBesideShortParts(t *testing.T) {
-	forEachStretch(t, func(t *testing.T, x simulation) {
+	forEachStoreInterval(t, func(t *testing.T, x simulation) {
 		f := newSharedFarm(t, since.FirmAnchors, 2)
 		f.openLoop("l", x, 0)
 		f.takes["l"] = 2 * millisecond
@@ -85,7 +85,7 @@ func TestUrgentJobBesideShortParts(t *testing.T) {
 }
 
 func TestUrgentLoopWaitsForTheStore(t *testing.T) {
-	forEachStretch(t, func(t *testing.T, x simulation) {
+	forEachStoreInterval(t, func(t *testing.T, x simulation) {
 		f := newSharedFarm(t, since.FirmAnchors, 2)
 		f.openLoop("l", x, 0)
 		f.run(2 * record.Second)
@@ -98,7 +98,7 @@ func TestUrgentLoopWaitsForTheStore(t *testing.T) {
 }
 
 func TestTaskThatMustRunAloneWaitsForTheStore(t *testing.T) {
-	forEachStretch(t, func(t *testing.T, x simulation) {
+	forEachStoreInterval(t, func(t *testing.T, x simulation) {
 		f := newSharedFarm(t, since.FirmAnchors, 8)
 		f.openLoop("l", x, 0)
 		f.run(record.Second)
@@ -114,8 +114,8 @@ func TestTaskThatMustRunAloneWaitsForTheStore(t *testing.T) {
 	})
 }
 
-func TestStretchKeepsItsSeatsDuringASilence(t *testing.T) {
-	forEachStretch(t, func(t *testing.T, x simulation) {
+func TestStoreIntervalKeepsItsSeatsDuringASilence(t *testing.T) {
+	forEachStoreInterval(t, func(t *testing.T, x simulation) {
 		f := newSharedFarm(t, since.FirmAnchors, 2, 2)
 		f.openLoop("l", x, 0)
 		f.run(record.Second)
@@ -131,7 +131,7 @@ func TestStretchKeepsItsSeatsDuringASilence(t *testing.T) {
 }
 
 func TestAnchorsBeginWhenTheLevelRises(t *testing.T) {
-	forEachStretch(t, func(t *testing.T, x simulation) {
+	forEachStoreInterval(t, func(t *testing.T, x simulation) {
 		f := newSharedFarm(t, since.KeptSeats, 2)
 		f.openLoop("l", x, 0)
 		f.run(2 * record.Second)
@@ -178,7 +178,7 @@ func TestIdleLoopLeavesTheAdvanceToShortTasks(t *testing.T) {
 	})
 }
 
-func TestSingleTaskPassesTheQueueOfAStretch(t *testing.T) {
+func TestSingleTaskPassesTheQueueOfAStoreInterval(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		f := newSharedFarm(t, since.FirmAnchors, 4)
 		x.members = 80

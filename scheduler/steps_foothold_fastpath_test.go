@@ -69,7 +69,7 @@ func (f *sharedFarm) nextEventOfFastPaths() int64 {
 
 // roundOf returns the round that a loop runs, which the log may not know yet.
 func (f *sharedFarm) roundOf(x *loops.Step) uint64 {
-	if p := f.fastPaths[x.Stretch.FastPath.Number]; p != nil {
+	if p := f.fastPaths[x.StoreInterval.FastPath.Number]; p != nil {
 		return p.round
 	}
 	return x.Round
@@ -149,28 +149,28 @@ func (f *sharedFarm) endFastPaths() {
 	}
 }
 
-// runFastPathIn lets some time pass, and returns the numbers of the stretches and fast-path runs
-// that the loop "l" begins.
-func (f *sharedFarm) runFastPathIn(duration int64) (stretches, fastPaths int) {
+// runFastPathIn lets some time pass, and returns the numbers of the store intervals and fast-path
+// runs that the loop "l" begins.
+func (f *sharedFarm) runFastPathIn(duration int64) (intervals, fastPaths int) {
 	f.t.Helper()
 	for end := f.now + duration; f.now < end; {
-		before := f.state.steps.Open["l"].Stretch
+		before := f.state.steps.Open["l"].StoreInterval
 		f.run(20 * millisecond)
-		h := &f.state.steps.Open["l"].Stretch
+		h := &f.state.steps.Open["l"].StoreInterval
 		if h.Number != before.Number {
-			stretches++
+			intervals++
 		}
 		if h.FastPath.Number != before.FastPath.Number && h.FastPath.Number != 0 {
 			fastPaths++
 		}
 	}
-	return stretches, fastPaths
+	return intervals, fastPaths
 }
 
-func (f *sharedFarm) wantStretchesIn(duration int64, want int) {
+func (f *sharedFarm) wantStoreIntervalsIn(duration int64, want int) {
 	f.t.Helper()
-	if stretches, fastPaths := f.runFastPathIn(duration); stretches != want || fastPaths != want {
-		f.t.Errorf("the loop has begun %d stretches and %d sprints, want %d", stretches, fastPaths, want)
+	if intervals, fastPaths := f.runFastPathIn(duration); intervals != want || fastPaths != want {
+		f.t.Errorf("the loop has begun %d stretches and %d sprints, want %d", intervals, fastPaths, want)
 	}
 	if len(f.fastPaths) != 1 {
 		f.t.Errorf("%d loops sprint", len(f.fastPaths))
@@ -179,22 +179,22 @@ func (f *sharedFarm) wantStretchesIn(duration int64, want int) {
 
 func TestFastPathStoresOnceForEachChange(t *testing.T) {
 	for name, x := range map[string]struct {
-		priority  int32
-		stretches int
-		beside    string // the layout beside the map
-		after     string
+		priority       int32
+		storeIntervals int
+		beside         string // the layout beside the map
+		after          string
 	}{
 		"lower priority": {-1, 0, "00112233", "00112233"},
 		"equal priority": {0, 1, "00001111", "00221133"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := beginLoop(t, simulation{members: 8, every: hour, fastPaths: true})
-			f.wantStretchesIn(2*loops.SpreadAfter, 0)
+			f.wantStoreIntervalsIn(2*loops.SpreadAfter, 0)
 			f.wantKept(4)
 			f.openMap(40, 4*record.Second, x.priority, nil)
-			f.wantStretchesIn(2*loops.SpreadAfter, x.stretches)
+			f.wantStoreIntervalsIn(2*loops.SpreadAfter, x.storeIntervals)
 			f.wantLayout(x.beside)
-			f.wantStretchesIn(2*loops.SpreadAfter, x.stretches) // the map ends
+			f.wantStoreIntervalsIn(2*loops.SpreadAfter, x.storeIntervals) // the map ends
 			f.wantLayout(x.after)
 			f.wantNoLoss()
 		})
@@ -207,7 +207,7 @@ func TestFastPathSpreadsToJoiningWorkers(t *testing.T) {
 	f.run(record.Second)
 	f.join("w1", 1)
 	f.join("w2", 1)
-	f.wantStretchesIn(3*loops.SpreadAfter, 1)
+	f.wantStoreIntervalsIn(3*loops.SpreadAfter, 1)
 	f.wantLayout("001122")
 }
 

@@ -12,13 +12,13 @@ import (
 )
 
 // beginCrowded runs a loop of large members with a long interval into round 5, on a worker with one slot.
-func (s *stretchScene) beginCrowded(worker func(*record.WorkerUp), options *record.TaskOptions) {
+func (s *storeIntervalScene) beginCrowded(worker func(*record.WorkerUp), options *record.TaskOptions) {
 	s.t.Helper()
 	s.replaceWorker(func(c *record.WorkerUp) {
 		c.Slots = 1
 		worker(c)
 	})
-	loop := stretchedLoop(20, false)
+	loop := intervalLoop(20, false)
 	loop.StoreEvery, loop.Task.Options = record.MaxStoreEvery, options
 	s.do(loop)
 	for _, name := range trio {
@@ -30,7 +30,7 @@ func (s *stretchScene) beginCrowded(worker func(*record.WorkerUp), options *reco
 }
 
 // join starts a worker with one slot.
-func (s *stretchScene) join(id string, change func(*record.WorkerUp)) {
+func (s *storeIntervalScene) join(id string, change func(*record.WorkerUp)) {
 	s.t.Helper()
 	c := s.worker(id)
 	c.Slots = 1
@@ -50,7 +50,7 @@ func TestJoiningWorkersGetMembers(t *testing.T) {
 			func(c *record.WorkerUp) { c.Slots = 8 }, &record.TaskOptions{Requires: &record.Requirements{Amounts: resources.Amounts{CPUs: 16}}},
 			[]string{"w", "x", "y"},
 		},
-	}, func(_ *testing.T, s *stretchScene, x row) {
+	}, func(_ *testing.T, s *storeIntervalScene, x row) {
 		s.beginCrowded(x.worker, x.options)
 		s.join("x", asANode)
 		s.join("y", asANode)
@@ -73,24 +73,24 @@ func TestJoiningWorkersGetMembers(t *testing.T) {
 func TestWorkerThatCannotHelpCausesNoStore(t *testing.T) {
 	type row struct {
 		holder func(*record.WorkerUp)
-		event  func(*stretchScene)
+		event  func(*storeIntervalScene)
 	}
-	joinAnd := func(c record.Command) func(*stretchScene) {
-		return func(s *stretchScene) {
+	joinAnd := func(c record.Command) func(*storeIntervalScene) {
+		return func(s *storeIntervalScene) {
 			s.join("x", asANode)
 			s.do(c)
 		}
 	}
 	forEachCase(t, map[string]row{
-		"each member has a slot": {func(c *record.WorkerUp) { c.Slots = 3 }, func(s *stretchScene) { s.join("x", asANode) }},
-		"it lacks a need":        {asANode, func(s *stretchScene) { s.join("x", func(c *record.WorkerUp) { c.Has = nil }) }},
-		"it ends soon": {asANode, func(s *stretchScene) {
+		"each member has a slot": {func(c *record.WorkerUp) { c.Slots = 3 }, func(s *storeIntervalScene) { s.join("x", asANode) }},
+		"it lacks a need":        {asANode, func(s *storeIntervalScene) { s.join("x", func(c *record.WorkerUp) { c.Has = nil }) }},
+		"it ends soon": {asANode, func(s *storeIntervalScene) {
 			s.join("x", func(c *record.WorkerUp) { c.Offer.Ends = s.now + loops.SpreadAfter })
 		}},
 		"it is drained":         {asANode, joinAnd(&record.DrainWorker{Worker: "x", Drain: true})},
 		"it is busy":            {asANode, joinAnd(&record.Submit{ID: "long", Kind: record.Run})},
 		"the queue has a limit": {asANode, joinAnd(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(1))})},
-	}, func(_ *testing.T, s *stretchScene, x row) {
+	}, func(_ *testing.T, s *storeIntervalScene, x row) {
 		s.beginCrowded(x.holder, nil)
 		x.event(s)
 		s.waitAsShortRounds(loops.SpreadAfter)
@@ -100,7 +100,7 @@ func TestWorkerThatCannotHelpCausesNoStore(t *testing.T) {
 }
 
 func TestWorkerWithAMemberCausesNoFurtherStore(t *testing.T) {
-	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginCrowded(asANode, nil)
 		s.join("x", asANode)
 		for _, round := range []uint64{8, 12} {
@@ -111,7 +111,7 @@ func TestWorkerWithAMemberCausesNoFurtherStore(t *testing.T) {
 	})
 }
 
-// beginRing runs a ring with a long interval into its first stretch.
+// beginRing runs a ring with a long interval into its first store interval.
 func beginRing(t *testing.T, level uint64, x simulation, slots ...uint32) *sharedFarm {
 	f := newSharedFarm(t, level, slots...)
 	f.hasRing, x.every, x.fastPaths = true, hour, true
@@ -121,7 +121,7 @@ func beginRing(t *testing.T, level uint64, x simulation, slots ...uint32) *share
 	return f
 }
 
-// store lets the loop "l" store its stretch, and begin the next one.
+// store lets the loop "l" store its store interval, and begin the next one.
 func (f *sharedFarm) store() {
 	f.wait(hour)
 	clear(f.ends)

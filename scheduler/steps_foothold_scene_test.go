@@ -31,7 +31,7 @@ type sharedFarm struct {
 }
 
 // allowance is the result of Worker.Allowance when an attempt has arrived.
-type allowance struct{ guestSlots, stretchSlots int }
+type allowance struct{ guestSlots, storeIntervalSlots int }
 
 // newSharedFarm returns a farm with the workers w0, w1, … and the given slots.
 func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
@@ -65,7 +65,7 @@ type simulation struct {
 	bytes     int   // of each member
 	options   *record.TaskOptions
 	retries   uint32
-	fastPaths bool // otherwise the rounds of its stretches stay in the log
+	fastPaths bool // otherwise the rounds of its store intervals stay in the log
 }
 
 func memberOf(loop string, position int) string { return fmt.Sprint(loop, "-", position) }
@@ -73,7 +73,7 @@ func memberOf(loop string, position int) string { return fmt.Sprint(loop, "-", p
 // openLoop begins a loop whose parts take 50 ms.
 func (f *sharedFarm) openLoop(id string, x simulation, priority int32) {
 	c := &record.OpenStep{ID: id, Rounds: record.MaxRounds, StoreEvery: x.every, Task: &record.Submit{Kind: record.Run, Body: []byte("x"), Priority: priority, Retries: x.retries, Options: x.options}}
-	if x.every == 0 && f.state.Level >= since.DefaultStretches {
+	if x.every == 0 && f.state.Level >= since.DefaultStoreIntervals {
 		c.StoreEvery = millisecond // it stores each round
 	}
 	state := record.Delta{Put: []record.Item{{Key: "v/state", Value: make([]byte, x.bytes+1)}}}
@@ -130,9 +130,9 @@ func (f *sharedFarm) runsPart(t *record.Task) bool {
 
 func refOf(t *record.Task) record.AttemptRef { return record.AttemptRef{Task: t.ID, Number: t.Attempt} }
 
-// laneOf returns the loop of a task in a stretch, or "guests", or "".
+// laneOf returns the loop of a task in a store interval, or "guests", or "".
 func (f *sharedFarm) laneOf(t *record.Task) string {
-	switch x := f.state.steps.StretchOf(t); {
+	switch x := f.state.steps.StoreIntervalOf(t); {
 	case x != nil:
 		return x.ID
 	case f.allowances[refOf(t)].guestSlots > 0:
@@ -166,7 +166,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 		if isFirst && f.arrived[refOf(t)] == 0 {
 			f.arrived[refOf(t)] = f.now
 			d := f.state.DraftOf(t)
-			f.allowances[refOf(t)] = allowance{d.GuestSlots, d.StretchSlots}
+			f.allowances[refOf(t)] = allowance{d.GuestSlots, d.StoreIntervalSlots}
 		}
 		e := entrant{lane: f.laneOf(t), arrived: f.arrived[refOf(t)], asked: t.Requirement().Amounts, task: t}
 		switch {
@@ -186,15 +186,15 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 	}
 	room := func(t *record.Task) int {
 		a := f.allowances[refOf(t)]
-		left := int(w.Slots) - a.stretchSlots - inLane[""] - inLane["guests"]
+		left := int(w.Slots) - a.storeIntervalSlots - inLane[""] - inLane["guests"]
 		if a.guestSlots > 0 {
 			return min(left, a.guestSlots-inLane["guests"]-inLane["earlier guests"])
 		}
 		return left
 	}
 	canStart := func(e entrant) bool {
-		isInStretch := e.lane != "" && e.lane != "guests"
-		return used.Fits(w.Offer.Amounts, int(w.Slots), e.asked) && (isInStretch || room(e.task) > 0)
+		isInStoreInterval := e.lane != "" && e.lane != "guests"
+		return used.Fits(w.Offer.Amounts, int(w.Slots), e.asked) && (isInStoreInterval || room(e.task) > 0)
 	}
 	for free > 0 {
 		slices.SortStableFunc(queue, func(a, b entrant) int {
@@ -219,7 +219,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 		if t == nil || f.state.DraftOf(t).Count > 0 || f.state.steps.Of(t).OpensFastPath(t) {
 			continue
 		}
-		if isOwed := f.state.steps.StretchOf(t) == nil && f.allowances[refOf(t)].stretchSlots > 0 && room(t) > 0; isOwed {
+		if isOwed := f.state.steps.StoreIntervalOf(t) == nil && f.allowances[refOf(t)].storeIntervalSlots > 0 && room(t) > 0; isOwed {
 			inLane[e.lane]++
 			continue
 		}
@@ -232,7 +232,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 func (f *sharedFarm) success(t *record.Task) *record.Complete {
 	d := f.state.DraftOf(t)
 	c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: record.Success, Duration: f.durationOf(t),
-		Stretch: d.Stretch, Draft: d.Count}
+		StoreInterval: d.StoreInterval, Draft: d.Count}
 	if n := f.state.namespaces.Get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
@@ -359,8 +359,8 @@ func (f *sharedFarm) wantRunning(work string, want int) {
 func (f *sharedFarm) wantNoLoss() {
 	f.t.Helper()
 	for _, x := range f.state.steps.Loops {
-		if x.Stretch.Count > 0 {
-			f.t.Errorf("loop %s has lost a stretch: %s", x.ID, x.Stretch.LastLoss)
+		if x.StoreInterval.Count > 0 {
+			f.t.Errorf("loop %s has lost a stretch: %s", x.ID, x.StoreInterval.LastLoss)
 		}
 	}
 }

@@ -349,7 +349,7 @@ func TestHaltedLoopKeepsNothing(t *testing.T) {
 		"failed": func(f *sharedFarm) {
 			f.endFastPaths()
 			f.do(asFailure(f.success(f.state.Head("l-0"))))
-			f.run(2 * record.Second) // a stretch computes its rounds again
+			f.run(2 * record.Second) // a store interval computes its rounds again
 		},
 		"paused": func(f *sharedFarm) { f.do(&record.SetQueue{Name: "sim", Paused: new(true)}) },
 		"at a rate": func(f *sharedFarm) {
@@ -402,7 +402,8 @@ func TestWaitingLoopGivesItsSlotsAway(t *testing.T) {
 	f.wantRunning("map", 3)
 }
 
-// silence lets the leader wait for the attempts of a worker, and for the stretch of the loop "l".
+// silence lets the leader wait for the attempts of a worker, and for the store interval of the loop
+// "l".
 func (f *sharedFarm) silence(worker string) {
 	c := &record.WorkerSilent{WorkerLost: record.WorkerLost{Worker: worker, Incarnation: 1, Guess: true, Cause: "silence"}}
 	c.Awaited = []record.AwaitedAttempt{{AttemptRef: record.AttemptRef{Task: "l"}, Left: record.DefaultPatience}}
@@ -415,7 +416,7 @@ func (f *sharedFarm) silence(worker string) {
 func TestLoopThatWaitsForASilentWorkerGivesItsSlotsAway(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		if x.every != 0 {
-			t.Skip("see TestStretchKeepsItsSeatsDuringASilence")
+			t.Skip("see TestStoreIntervalKeepsItsSeatsDuringASilence")
 		}
 		f := beginLoop(t, x)
 		f.openMap(3, 4*record.Second, -1, nil)
@@ -555,7 +556,7 @@ func TestFirstRoundWaitsForTheEarlierWorkOfItsToken(t *testing.T) {
 }
 
 // Five members take two turns on three slots, and also on four.
-func TestStretchKeepsNoSlotThatWouldNotHelp(t *testing.T) {
+func TestStoreIntervalKeepsNoSlotThatWouldNotHelp(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 1, 1, 1)
 	f.openLoop("l", simulation{members: 5, every: hour}, 0)
 	f.run(record.Second)
@@ -567,7 +568,7 @@ func TestStretchKeepsNoSlotThatWouldNotHelp(t *testing.T) {
 func TestMemberLeavesAHolderThatKeepsReturningIt(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 1, 1)
 	f.openLoop("l", simulation{members: 3, every: hour}, 0)
-	f.run(110 * millisecond) // the stretch has just begun
+	f.run(110 * millisecond) // the store interval has just begun
 	f.do(f.success(f.state.Head("l-2")))
 	for range namespaces.MaxStays {
 		f.wantLayout("001")

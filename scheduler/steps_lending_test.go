@@ -38,7 +38,7 @@ func (s *scene) lentIn(namespace string) *api.Work {
 }
 
 func TestLoopLendsItsArgumentsAndKeepsFiles(t *testing.T) {
-	forEachCase(t, map[string]int64{"ordinary rounds": 0, "stretches": storeEvery}, func(t *testing.T, s *stretchScene, every int64) {
+	forEachCase(t, map[string]int64{"ordinary rounds": 0, "stretches": storeEvery}, func(t *testing.T, s *storeIntervalScene, every int64) {
 		args := map[string]string{"dt": "1", "n": "2"}
 		c := loopOf(9, false)
 		c.StoreEvery, c.Task.Body = every, encodedWork(t, &api.Work{Source: "part", Args: args, KeepFiles: true, KeepFailedFiles: true})
@@ -67,7 +67,7 @@ func TestPlainStepLendsItsArguments(t *testing.T) {
 		"an earlier level": {level: since.LentToMessages - 1, first: common, other: common},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStretchSceneOfLevel(t, c.level).scene
+			s := newStoreIntervalSceneOfLevel(t, c.level).scene
 			s.do(&record.OpenStep{ID: "a", Group: trio})
 			for i, args := range []args{c.first, c.other, c.other} {
 				s.do(&record.Submit{ID: fmt.Sprint("a-", i), Step: "a", Namespace: trio[i], Kind: record.Run, Body: encodedWork(t, &api.Work{Args: args})})
@@ -85,7 +85,7 @@ func TestPlainStepLendsItsArguments(t *testing.T) {
 }
 
 func TestLoanOutlastsThePartsAndFollowsAResumption(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.LentToMessages).scene
+	s := newStoreIntervalSceneOfLevel(t, since.LentToMessages).scene
 	body := func(k string) []byte { return encodedWork(t, &api.Work{Args: map[string]string{"k": k}}) }
 	s.do(&record.OpenStep{ID: "a", Group: trio[:1]})
 	s.do(&record.Submit{ID: "a-0", Step: "a", Namespace: "c0", Kind: record.Run, Body: body("first")})
@@ -103,8 +103,8 @@ func TestLoanOutlastsThePartsAndFollowsAResumption(t *testing.T) {
 
 func TestLoopWithFilesAvoidsFastPathsOnEarlierWorkers(t *testing.T) {
 	for _, keepsFiles := range []bool{false, true} {
-		s := newStretchSceneOfLevel(t, since.LentToMessages)
-		c := stretchedLoop(9, false)
+		s := newStoreIntervalSceneOfLevel(t, since.LentToMessages)
+		c := intervalLoop(9, false)
 		c.Task.Body = encodedWork(t, &api.Work{KeepFiles: keepsFiles})
 		s.do(c)
 		x, w := s.state.steps.Open["l"], *s.state.workers.Get("w")
@@ -120,7 +120,7 @@ func TestLoopWithFilesAvoidsFastPathsOnEarlierWorkers(t *testing.T) {
 
 func TestStepListsTheMessagesWithFiles(t *testing.T) {
 	for level, want := range map[uint64]string{since.LentToMessages - 1: "[]", since.LentToMessages: "[c0 c1 c1]"} {
-		s := newStretchSceneOfLevel(t, level).scene
+		s := newStoreIntervalSceneOfLevel(t, level).scene
 		s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 		s.part("a", 0)
 		s.part("a", 1)
@@ -158,7 +158,7 @@ func TestWithheldMessagesCountForTheirReceiver(t *testing.T) {
 		t.Error("the workers have other limits")
 	}
 	for level, want := range map[uint64]record.TaskState{since.CountedSupersteps - 1: record.Succeeded, since.CountedSupersteps: record.Failed} {
-		s := newStretchSceneOfLevel(t, level).scene
+		s := newStoreIntervalSceneOfLevel(t, level).scene
 		s.do(loopOf(1, false))
 		parts := s.heads()
 		s.do(s.logReport(parts[0].ID, "outside"))

@@ -26,9 +26,9 @@ func (s *scene) wantNoRetry(by, reason string) {
 }
 
 func TestRetryOfALoop(t *testing.T) {
-	s := newStretchScene(t)
+	s := newStoreIntervalScene(t)
 	s.wantNoRetry("", "there is no loop")
-	s.do(stretchedLoop(9, false))
+	s.do(intervalLoop(9, false))
 	s.failInRound(4)
 	s.retryLoop()
 	s.runToRound(6)

@@ -12,14 +12,14 @@ import (
 )
 
 // forEachKindOfRound runs a test with the loop "l" of nine rounds, in the middle of round 3: c0 has run its part.
-func forEachKindOfRound(t *testing.T, test func(*testing.T, *stretchScene)) {
-	for name, prepare := range map[string]func(*stretchScene, *record.OpenStep){
-		"ordinary rounds":           func(_ *stretchScene, c *record.OpenStep) { c.StoreEvery = 1 },
-		"a stretch":                 func(*stretchScene, *record.OpenStep) {},
-		"a store between two waves": func(s *stretchScene, _ *record.OpenStep) { s.sendsTo = "outside" },
+func forEachKindOfRound(t *testing.T, test func(*testing.T, *storeIntervalScene)) {
+	for name, prepare := range map[string]func(*storeIntervalScene, *record.OpenStep){
+		"ordinary rounds":           func(_ *storeIntervalScene, c *record.OpenStep) { c.StoreEvery = 1 },
+		"a stretch":                 func(*storeIntervalScene, *record.OpenStep) {},
+		"a store between two waves": func(s *storeIntervalScene, _ *record.OpenStep) { s.sendsTo = "outside" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, loop := newStretchSceneOfLevel(t, since.SteeredLoops), stretchedLoop(9, false)
+			s, loop := newStoreIntervalSceneOfLevel(t, since.SteeredLoops), intervalLoop(9, false)
 			prepare(s, loop)
 			s.do(loop)
 			s.runToRound(3)
@@ -33,7 +33,7 @@ func forEachKindOfRound(t *testing.T, test func(*testing.T, *stretchScene)) {
 }
 
 // shownLogs returns the logs of the members as their readers see them.
-func (s *stretchScene) shownLogs() (logs []string) {
+func (s *storeIntervalScene) shownLogs() (logs []string) {
 	shown := s.state.AfterRounds(trio, s.state.Membership)
 	for _, name := range trio {
 		log, _ := shown.Item(name, "v/log")
@@ -48,7 +48,7 @@ func (s *stretchScene) shownLogs() (logs []string) {
 }
 
 // wantWholeRound checks that all members show the same log, and that it ends with a message.
-func (s *stretchScene) wantWholeRound(*record.StepInfo) bool {
+func (s *storeIntervalScene) wantWholeRound(*record.StepInfo) bool {
 	s.t.Helper()
 	logs := s.shownLogs()
 	if len(slices.Compact(slices.Clone(logs))) > 1 || logs[0] != logAfter(uint64(strings.Count(logs[0], "m"))) {
@@ -57,14 +57,14 @@ func (s *stretchScene) wantWholeRound(*record.StepInfo) bool {
 	return false
 }
 
-func (s *stretchScene) wantAllLogs(want string) {
+func (s *storeIntervalScene) wantAllLogs(want string) {
 	s.t.Helper()
 	for _, name := range trio {
 		s.wantLog(name, want)
 	}
 }
 
-func (s *stretchScene) wantSteering(want ...string) {
+func (s *storeIntervalScene) wantSteering(want ...string) {
 	s.t.Helper()
 	var got []string
 	for _, e := range s.journal().Warnings {
@@ -75,7 +75,7 @@ func (s *stretchScene) wantSteering(want ...string) {
 	}
 }
 
-func (s *stretchScene) hasCopies() (has bool) {
+func (s *storeIntervalScene) hasCopies() (has bool) {
 	s.state.rec.Scan(record.ShownPrefix, "", func(string, []byte) bool {
 		has = true
 		return false
@@ -84,7 +84,7 @@ func (s *stretchScene) hasCopies() (has bool) {
 }
 
 func TestReadersSeeWholeRounds(t *testing.T) {
-	forEachKindOfRound(t, func(t *testing.T, s *stretchScene) {
+	forEachKindOfRound(t, func(t *testing.T, s *storeIntervalScene) {
 		s.runUntil(s.wantWholeRound)
 		if got := s.shownLogs()[0]; got != logAfter(9) || s.hasCopies() {
 			t.Errorf("readers see %q at the end; copies are left: %t", got, s.hasCopies())
@@ -93,7 +93,7 @@ func TestReadersSeeWholeRounds(t *testing.T) {
 }
 
 func TestReadersSeeNoPartOfALargeStore(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.SteeredLoops)
+	s := newStoreIntervalSceneOfLevel(t, since.SteeredLoops)
 	s.beginInRound(9)
 	s.runToHalfAppliedStore()
 	if _, _, there := s.state.AfterRounds(trio, s.state.Membership).Stored("c0", "v/state"); there {
@@ -104,7 +104,7 @@ func TestReadersSeeNoPartOfALargeStore(t *testing.T) {
 }
 
 func TestForkCopiesAWholeRound(t *testing.T) {
-	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
+	forEachKindOfRound(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(&record.Submit{ID: "fork", Namespace: "copy", Kind: record.Fork, Body: record.ForkBody("c0")})
 		s.wantLog("copy", logAfter(s.loop().Done))
 	})
@@ -112,7 +112,7 @@ func TestForkCopiesAWholeRound(t *testing.T) {
 
 // The chunks of a large value stay for its readers, however many versions follow.
 func TestReadersKeepALargeValue(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.SteeredLoops)
+	s := newStoreIntervalSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(2, false))
 	for _, value := range []string{"first", "second"} {
 		s.do(uploadOf(value))
@@ -138,7 +138,7 @@ func TestReadersKeepALargeValue(t *testing.T) {
 }
 
 func TestStepWaitsForAllItsParts(t *testing.T) {
-	forEachKindOfRound(t, func(t *testing.T, s *stretchScene) {
+	forEachKindOfRound(t, func(t *testing.T, s *storeIntervalScene) {
 		s.do(&record.OpenStep{ID: "up", Group: trio})
 		s.part("up", 0)
 		s.part("up", 1)
@@ -153,7 +153,7 @@ func TestStepWaitsForAllItsParts(t *testing.T) {
 }
 
 func TestLoopWaitsForTheMessagesOfAStep(t *testing.T) {
-	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
+	forEachKindOfRound(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(&record.OpenStep{ID: "up", Group: trio[:1]})
 		s.part("up", 0)
 		s.runUntil(func(*record.StepInfo) bool { return s.state.Task("up-0").State == record.Running })
@@ -166,7 +166,7 @@ func TestLoopWaitsForTheMessagesOfAStep(t *testing.T) {
 }
 
 func TestStepOfADeadClientChangesNothing(t *testing.T) {
-	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
+	forEachKindOfRound(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(&record.OpenStep{ID: "up", Group: trio})
 		s.part("up", 0)
 		s.runToRound(5)
@@ -183,7 +183,7 @@ func TestStepOfADeadClientChangesNothing(t *testing.T) {
 }
 
 // stageRate submits a set of a group for some members.
-func (s *stretchScene) stageRate(names ...string) {
+func (s *storeIntervalScene) stageRate(names ...string) {
 	for _, name := range names {
 		d := record.Delta{Put: []record.Item{{Key: "v/rate", Value: []byte("2")}}}
 		c := &record.Submit{ID: "set-" + name, Namespace: name, Kind: record.Patch, Body: d.Encode()}
@@ -193,7 +193,7 @@ func (s *stretchScene) stageRate(names ...string) {
 }
 
 func TestSetsOfAGroupWaitForTheirRendezvous(t *testing.T) {
-	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
+	forEachKindOfRound(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(record.Rendezvous("all", "c0"))
 		s.stageRate("c0", "c1")
 		s.runToRound(5)
@@ -206,7 +206,7 @@ func TestSetsOfAGroupWaitForTheirRendezvous(t *testing.T) {
 }
 
 func TestSetsOfADeadClientChangeNothing(t *testing.T) {
-	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
+	forEachKindOfRound(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(record.Rendezvous("all", "c0"))
 		s.stageRate("c0", "c1")
 		s.wait(record.ReservationLease)
@@ -219,7 +219,7 @@ func TestSetsOfADeadClientChangeNothing(t *testing.T) {
 func TestPauseWaitsForTheNextTryOfASet(t *testing.T) {
 	for _, comes := range []bool{true, false} {
 		t.Run(fmt.Sprint(comes), func(t *testing.T) {
-			forEachKindOfRound(t, func(t *testing.T, s *stretchScene) {
+			forEachKindOfRound(t, func(t *testing.T, s *storeIntervalScene) {
 				create := func(id string) {
 					d := record.Delta{At: s.state.Namespace("c1").Version + 1, Put: []record.Item{{Key: "v/rate", Value: []byte("2")}}}
 					s.do(&record.Submit{ID: id, Namespace: "c1", Kind: record.Patch, Body: d.Encode()})
@@ -240,18 +240,18 @@ func TestPauseWaitsForTheNextTryOfASet(t *testing.T) {
 }
 
 func TestLookCostsNoOrdinaryRound(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.SteeredLoops)
+	s := newStoreIntervalSceneOfLevel(t, since.SteeredLoops)
 	s.beginInRound(3)
 	s.call("look", "c1")
 	s.runToRound(4)
 	s.wantState("look", record.Succeeded)
-	if d := s.state.DraftOf(s.state.Head("c0")); d.Stretch == 0 {
+	if d := s.state.DraftOf(s.state.Head("c0")); d.StoreInterval == 0 {
 		t.Error("round 4 is an ordinary one")
 	}
 }
 
 func TestMemberOfARunningLoopKeepsItsTime(t *testing.T) {
-	forEachKindOfRound(t, func(_ *testing.T, s *stretchScene) {
+	forEachKindOfRound(t, func(_ *testing.T, s *storeIntervalScene) {
 		restore := &record.Submit{ID: "back", Namespace: "c1", Kind: record.Restore, Body: record.RestoreBody(1)}
 		s.refused(restore, record.Conflict, "loop l runs in namespace c1")
 		s.refused(&record.Submit{ID: "drop", Namespace: "c1", Kind: record.Drop}, record.Conflict, "loop l runs in namespace c1")
@@ -265,7 +265,7 @@ func TestMemberOfARunningLoopKeepsItsTime(t *testing.T) {
 }
 
 func TestFailedLoopShowsItsRepair(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.SteeredLoops)
+	s := newStoreIntervalSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(9, false))
 	s.failInRound(3)
 	s.runToEnd()
@@ -281,7 +281,7 @@ func TestFailedLoopShowsItsRepair(t *testing.T) {
 }
 
 func TestResumedRoundClosesItsGateInABusyEntry(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.SteeredLoops)
+	s := newStoreIntervalSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(9, false))
 	s.failInRound(3)
 	s.runToEnd()
@@ -295,7 +295,7 @@ func TestResumedRoundClosesItsGateInABusyEntry(t *testing.T) {
 func TestSetReachesARoundThatWaitsForIt(t *testing.T) {
 	for name, imports := range map[string][]string{"in the group": nil, "perhaps elsewhere": {"switch"}} {
 		t.Run(name, func(t *testing.T) {
-			s, loop := newStretchSceneOfLevel(t, since.SteeredLoops), ordinaryRounds(2, false)
+			s, loop := newStoreIntervalSceneOfLevel(t, since.SteeredLoops), ordinaryRounds(2, false)
 			if imports != nil {
 				loop.Task.Options = &record.TaskOptions{Sharing: importing(imports, nil)}
 			}
@@ -321,7 +321,7 @@ func TestSetReachesARoundThatWaitsForIt(t *testing.T) {
 }
 
 func TestStepReachesAllMembersOfARoundThatWaitsForIt(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.SteeredLoops)
+	s := newStoreIntervalSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(2, false))
 	s.runIn("c1", "c2")
 	waits := s.reportIn("c0")

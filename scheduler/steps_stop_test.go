@@ -7,11 +7,12 @@ import (
 	"farm/scheduler/since"
 )
 
-// forBothKindsOfRounds runs a test with a loop that stores each round, and with one that has stretches.
-func forBothKindsOfRounds(t *testing.T, test func(s *stretchScene, loop *record.OpenStep)) {
+// forBothKindsOfRounds runs a test with a loop that stores each round, and with one that has store
+// intervals.
+func forBothKindsOfRounds(t *testing.T, test func(s *storeIntervalScene, loop *record.OpenStep)) {
 	for name, every := range map[string]int64{"ordinary rounds": 1, "stretches": storeEvery} {
 		t.Run(name, func(t *testing.T) {
-			s := newStretchSceneOfLevel(t, since.CutRounds)
+			s := newStoreIntervalSceneOfLevel(t, since.CutRounds)
 			loop := loopOf(9, false)
 			loop.StoreEvery = every
 			test(s, loop)
@@ -37,10 +38,10 @@ func stateAfterCut(loop *record.OpenStep) record.TaskState {
 	return record.Failed
 }
 
-func (s *stretchScene) stopLoop() { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }
+func (s *storeIntervalScene) stopLoop() { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }
 
 // cutRound stops the loop twice, and lets the grace pass.
-func (s *stretchScene) cutRound() {
+func (s *storeIntervalScene) cutRound() {
 	s.stopLoop()
 	s.do(&record.ChangeStep{ID: "l", Change: record.CutRound})
 	s.reload()
@@ -48,7 +49,7 @@ func (s *stretchScene) cutRound() {
 }
 
 // interruptCancelled lets the worker report that it has interrupted the cancelled tasks.
-func (s *stretchScene) interruptCancelled() {
+func (s *storeIntervalScene) interruptCancelled() {
 	for _, t := range s.heads() {
 		if t.State == record.Running && t.Cancelling {
 			c := s.logReport(t.ID)
@@ -58,12 +59,12 @@ func (s *stretchScene) interruptCancelled() {
 	}
 }
 
-func (s *stretchScene) loseWorker() {
+func (s *storeIntervalScene) loseWorker() {
 	s.do(&record.WorkerLost{Worker: "w", Incarnation: s.incarnation})
 }
 
 // continueLoop is like "farm task retry".
-func (s *stretchScene) continueLoop() {
+func (s *storeIntervalScene) continueLoop() {
 	s.t.Helper()
 	c, r := s.state.RetryOfLoop("l", "")
 	if r.Code != record.OK {
@@ -73,13 +74,13 @@ func (s *stretchScene) continueLoop() {
 }
 
 func TestCutRoundNeedsTheLevel(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.CutRounds-1)
+	s := newStoreIntervalSceneOfLevel(t, since.CutRounds-1)
 	s.beginInRound(3)
 	s.refused(&record.ChangeStep{ID: "l", Change: record.CutRound}, record.Invalid, "unknown change")
 }
 
 func TestCutKeepsTheRoundsBeforeAHangingOne(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
+	forBothKindsOfRounds(t, func(s *storeIntervalScene, loop *record.OpenStep) {
 		s.do(loop)
 		s.runToRound(5)
 		s.cutRound()
@@ -93,7 +94,7 @@ func TestCutKeepsTheRoundsBeforeAHangingOne(t *testing.T) {
 
 // Each task succeeds before its worker hears of the cancellation, as the messages of an endless exchange do.
 func TestCutReachesTasksThatAriseLater(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
+	forBothKindsOfRounds(t, func(s *storeIntervalScene, loop *record.OpenStep) {
 		s.do(loop)
 		s.runToRound(5)
 		s.cutRound()
@@ -107,7 +108,7 @@ func TestCutReachesTasksThatAriseLater(t *testing.T) {
 }
 
 func TestCutSparesARoundThatEndsSoon(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
+	forBothKindsOfRounds(t, func(s *storeIntervalScene, loop *record.OpenStep) {
 		s.do(loop)
 		s.runToRound(5)
 		s.stopLoop()
@@ -121,7 +122,7 @@ func TestCutSparesARoundThatEndsSoon(t *testing.T) {
 }
 
 func TestRepeatedStopCutsNothing(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
+	forBothKindsOfRounds(t, func(s *storeIntervalScene, loop *record.OpenStep) {
 		s.do(loop)
 		s.runToRound(5)
 		s.stopLoop()
@@ -135,7 +136,7 @@ func TestRepeatedStopCutsNothing(t *testing.T) {
 
 func TestFurtherStopsLetALoopCatchUp(t *testing.T) {
 	for _, change := range []record.StepChange{record.StopStep, record.CutRound} {
-		s := newStretchSceneOfLevel(t, since.CutRounds)
+		s := newStoreIntervalSceneOfLevel(t, since.CutRounds)
 		s.beginInRound(7)
 		s.cutRound()
 		s.runToRound(3)
@@ -149,7 +150,7 @@ func TestFurtherStopsLetALoopCatchUp(t *testing.T) {
 
 // Random code can hang in a round that has ended before.
 func TestCutWhileALoopCatchesUp(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.CutRounds)
+	s := newStoreIntervalSceneOfLevel(t, since.CutRounds)
 	s.beginInRound(7)
 	s.cutRound()
 	s.runToRound(5)
@@ -161,7 +162,7 @@ func TestCutWhileALoopCatchesUp(t *testing.T) {
 }
 
 func TestCutLetsAStoreEnd(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.CutRounds)
+	s := newStoreIntervalSceneOfLevel(t, since.CutRounds)
 	s.beginInRound(5)
 	s.stopLoop()
 	s.runToStore()
@@ -173,16 +174,16 @@ func TestCutLetsAStoreEnd(t *testing.T) {
 }
 
 func TestCutIsRefusedWhileTheLoopCannotStore(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.CutRounds)
+	s := newStoreIntervalSceneOfLevel(t, since.CutRounds)
 	s.beginInRound(5)
 	s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
 	s.refused(&record.ChangeStep{ID: "l", Change: record.CutRound}, record.Conflict, "farm queue resume default")
 }
 
 func TestCutWaitsForTheEndOfAFastPath(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.CutRounds)
+	s := newStoreIntervalSceneOfLevel(t, since.CutRounds)
 	s.mayUseFastPath = true
-	s.do(stretchedLoop(fastPathLoopRounds, false))
+	s.do(intervalLoop(fastPathLoopRounds, false))
 	s.runToEnd()
 	s.cutRound()
 	s.endFastPath(7, record.FastPathEnd{})
@@ -196,7 +197,7 @@ func TestCutWaitsForTheEndOfAFastPath(t *testing.T) {
 }
 
 func TestLoopWithoutAWorkerStopsAtOnce(t *testing.T) {
-	forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
+	forBothKindsOfRounds(t, func(s *storeIntervalScene, loop *record.OpenStep) {
 		loop.Task.Options = &record.TaskOptions{Needs: []string{"label:gpu"}}
 		s.do(loop)
 		s.stopLoop()
@@ -209,12 +210,12 @@ func TestLoopWithoutAWorkerStopsAtOnce(t *testing.T) {
 }
 
 func TestLoopThatHasLostItsWorkerStopsAtItsStoredRound(t *testing.T) {
-	for name, events := range map[string][]func(*stretchScene){
-		"before the stop": {(*stretchScene).loseWorker, (*stretchScene).stopLoop},
-		"after the stop":  {(*stretchScene).stopLoop, (*stretchScene).loseWorker},
+	for name, events := range map[string][]func(*storeIntervalScene){
+		"before the stop": {(*storeIntervalScene).loseWorker, (*storeIntervalScene).stopLoop},
+		"after the stop":  {(*storeIntervalScene).stopLoop, (*storeIntervalScene).loseWorker},
 	} {
 		t.Run(name, func(t *testing.T) {
-			forBothKindsOfRounds(t, func(s *stretchScene, loop *record.OpenStep) {
+			forBothKindsOfRounds(t, func(s *storeIntervalScene, loop *record.OpenStep) {
 				s.do(loop)
 				s.runToRound(5)
 				stored, part := s.loop().Done, s.state.Head("c0").ID
@@ -237,7 +238,7 @@ func TestLoopThatHasLostItsWorkerStopsAtItsStoredRound(t *testing.T) {
 
 // Some namespaces already show the round, so the loop must not count as stopped between two rounds.
 func TestStopWithoutAWorkerFailsARoundThatIsHalfDone(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.CutRounds)
+	s := newStoreIntervalSceneOfLevel(t, since.CutRounds)
 	s.do(ordinaryLoop())
 	s.runToRound(5)
 	s.runIn("c0")
@@ -252,7 +253,7 @@ func TestStopWithoutAWorkerFailsARoundThatIsHalfDone(t *testing.T) {
 }
 
 func TestRoundThatIsHalfDoneOutlastsARestartOfItsWorker(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.CutRounds)
+	s := newStoreIntervalSceneOfLevel(t, since.CutRounds)
 	s.do(ordinaryLoop())
 	s.runToRound(5)
 	s.runIn("c0")

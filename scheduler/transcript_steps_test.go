@@ -66,12 +66,12 @@ func (p *player) showDrafts() (out []string) {
 	for _, name := range p.f.words[1:] {
 		t := p.s.Head(name)
 		switch d := p.s.DraftOf(t); {
-		case d.Stretch == 0:
+		case d.StoreInterval == 0:
 			out = append(out, t.ID+" runs on the committed items")
 		case d.Stores:
-			out = append(out, fmt.Sprintf("%s stores stretch %d after %d tasks", t.ID, d.Stretch, d.Count))
+			out = append(out, fmt.Sprintf("%s stores stretch %d after %d tasks", t.ID, d.StoreInterval, d.Count))
 		default:
-			out = append(out, fmt.Sprintf("%s runs in stretch %d after %d tasks", t.ID, d.Stretch, d.Count))
+			out = append(out, fmt.Sprintf("%s runs in stretch %d after %d tasks", t.ID, d.StoreInterval, d.Count))
 		}
 	}
 	return out
@@ -81,7 +81,7 @@ func (p *player) showDrafts() (out []string) {
 func (p *player) addDraft(c *record.Complete) {
 	if t := p.s.Task(c.Task); t != nil && t.State == record.Running {
 		d := p.s.DraftOf(t)
-		c.Stretch, c.Draft = d.Stretch, d.Count
+		c.StoreInterval, c.Draft = d.StoreInterval, d.Count
 	}
 	if cause := p.f.text("nodraft", ""); cause != "" {
 		c.Status, c.Cause = record.DraftLost, cause

@@ -16,12 +16,13 @@ import (
 // left, and a period without a leader uses none of it.
 //
 // A silent worker gets no tasks. It keeps the namespace of an awaited attempt, and an awaited
-// transaction keeps its places. loop_interval.go extends the wait to the stretches of loops.
+// transaction keeps its places. loop_interval.go extends the wait to the store intervals of loops.
 
-// Awaited returns the attempts of a silent worker that have not ended, and likewise its stretches.
+// Awaited returns the attempts of a silent worker that have not ended, and likewise its store
+// intervals.
 func (s *State) Awaited(w *record.Worker) []record.AwaitedAttempt {
 	hasEnded := func(a record.AwaitedAttempt) bool {
-		return s.tasks.AttemptOn(w, a.AttemptRef) == nil && !s.holders.NamesStretchOn(a, w, s.Level)
+		return s.tasks.AttemptOn(w, a.AttemptRef) == nil && !s.holders.NamesStoreIntervalOn(a, w, s.Level)
 	}
 	return slices.DeleteFunc(slices.Clone(w.Awaited), hasEnded)
 }
@@ -40,13 +41,13 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 		if t := s.tasks.AttemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.Follows(t) {
 			kept[t] = true
 			w.Awaited = append(w.Awaited, a)
-		} else if s.holders.NamesStretchOn(a, w, s.Level) {
+		} else if s.holders.NamesStoreIntervalOn(a, w, s.Level) {
 			w.Awaited = append(w.Awaited, a)
 			s.workers.MayBind = true
 		}
 	}
 	for _, t := range w.Tasks {
-		if loops.WaitForStretch(w, s.steps.StretchOf(t)) != nil && !t.Cancelling {
+		if loops.WaitForStoreInterval(w, s.steps.StoreIntervalOf(t)) != nil && !t.Cancelling {
 			kept[t] = true
 		}
 	}
@@ -111,13 +112,13 @@ func (s *State) ageChanged(t *record.Task) {
 	}
 }
 
-// describeAwaitedAttempt describes the wait for a task of the worker, or returns "" if it is not silent.
-// loop is the loop in whose stretch the task runs, or nil.
+// describeAwaitedAttempt describes the wait for a task of the worker, or returns "" if it is not
+// silent. loop is the loop in whose store interval the task runs, or nil.
 func describeAwaitedAttempt(w *record.Worker, t *record.Task, loop *loops.Step) string {
 	describe := func(sequel string, left int64) string {
 		return "its worker " + w.ID + ", which is silent; " + sequel + " within " + strconv.FormatInt((left+record.Second-1)/record.Second, 10) + " s"
 	}
-	if a := loops.WaitForStretch(w, loop); a != nil {
+	if a := loops.WaitForStoreInterval(w, loop); a != nil {
 		return describe("the loop repeats its rounds", a.Left)
 	}
 	for _, a := range w.Awaited {

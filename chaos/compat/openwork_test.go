@@ -27,7 +27,7 @@ type outcomesByPhase map[phase]string
 // whose outcomes differ.
 var worksOfTheOpenLevel = []changedWork{
 	{
-		what: "the sum of a loop with --store-every", begin: beginStretchedSum, finish: finishStretchedSum,
+		what: "the sum of a loop with --store-every", begin: beginSumWithIntervals, finish: finishSumWithIntervals,
 		want: outcomesByPhase{beforeTheUpgrade: "15", acrossTheUpgrade: "15", afterTheUpgrade: "15"},
 	},
 }
@@ -58,15 +58,15 @@ func (m *mixed) holdBack(namespace string) {
 	m.must(err)
 }
 
-// beginStretchedSum starts a loop that adds the numbers 1 to 5, and holds back its first round.
-func beginStretchedSum(m *mixed, name string) {
+// beginSumWithIntervals starts a loop that adds the numbers 1 to 5, and holds back its first round.
+func beginSumWithIntervals(m *mixed, name string) {
 	adder := name + "-adder"
 	m.output(current, "exec", adder, "n, sum := 0, 0")
 	m.holdBack(adder)
 	m.output(current, "exec", "--detach", "--id", name+"-add", "--rounds", "5", "--store-every", "1h", adder, "n++; sum += n")
 }
 
-func finishStretchedSum(m *mixed, name string) string {
+func finishSumWithIntervals(m *mixed, name string) string {
 	m.must(m.ResumeQueue(m.ctx, name+"-adder"))
 	m.output(current, "task", "wait", name+"-add")
 	return m.output(current, "get", name+"-adder", "sum")

@@ -10,9 +10,9 @@ import (
 	"farm/localfarm"
 )
 
-// The rounds of a stretch pass through the leader's memory. The loop runs on a worker that is no node,
-// so only the leader itself can save them.
-func TestLeaderHandsOverDuringAStretch(t *testing.T) {
+// The rounds of a store interval pass through the leader's memory. The loop runs on a worker that
+// is no node, so only the leader itself can save them.
+func TestLeaderHandsOverDuringAStoreInterval(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()

@@ -11,7 +11,7 @@ import (
 )
 
 // The worker offers 100 MiB. Its GOMEMLIMIT leaves 16 MiB for its cache, and 32 MiB for drafts in its own process.
-func TestStretchesOnASmallWorker(t *testing.T) {
+func TestStoreIntervalsOnASmallWorker(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()

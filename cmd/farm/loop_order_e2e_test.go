@@ -14,10 +14,10 @@ import (
 	"farm/localfarm"
 )
 
-// Most rounds of a stretch run in the leader's memory. If they return to the log in the middle of a
-// round, no message may be lost, doubled or reordered. The loop of testdata/mix would show that in
-// its hashes. In its first 48 rounds, it causes that return in each of its four supersteps, and for
-// each of its three reasons.
+// Most rounds of a store interval run in the leader's memory. If they return to the log in the
+// middle of a round, no message may be lost, doubled or reordered. The loop of testdata/mix would
+// show that in its hashes. In its first 48 rounds, it causes that return in each of its four
+// supersteps, and for each of its three reasons.
 
 const (
 	mixMembers = 5

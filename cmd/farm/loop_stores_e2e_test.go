@@ -92,18 +92,18 @@ func (f loopFarm) storesForOthersAndAtAStop() {
 	look := func() {
 		_, _ = fmt.Sscan(runProcess(f.T, f.dir, "", "task", "show", "-o", "{{.done}} {{.running_round}}", "s").out, &done, &running)
 	}
-	awaitStretch := func() {
+	awaitStoreInterval := func() {
 		await(f.T, "rounds beyond the stored one", func() bool {
 			look()
 			return running > done+2
 		})
 	}
-	awaitStretch()
+	awaitStoreInterval()
 	f.want(0, inEach("s", 1), "", "get", "s*", "n")
 	f.want(0, "every 1h0m0s; round 1 was stored at", "", "task", "show", "s")
 	f.want(0, "true", "", "exec", "s0", fmt.Sprint("n >= ", running))
 
-	awaitStretch()
+	awaitStoreInterval()
 	interruptedIn := running
 	cmd.Process.Signal(os.Interrupt)
 	if err := cmd.Wait(); err == nil || !strings.Contains(said.String(), "loop s has stopped after round") {

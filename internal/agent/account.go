@@ -152,7 +152,7 @@ func (g *Agent) transitBytes() (bytes int64) {
 	c := &g.account
 	c.reports = slices.DeleteFunc(c.reports, transit.isOver)
 	for _, t := range c.reports {
-		if !t.attempt.InStretch() { // a draft has no undo
+		if !t.attempt.InStoreInterval() { // a draft has no undo
 			bytes += t.bytes
 		}
 	}

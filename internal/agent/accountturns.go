@@ -18,8 +18,9 @@ import (
 //
 //   - An attempt that will store waits only for those that are storing, until the leader has their reports.
 //   - Any other attempt also waits for those that run, and for those that have begun to wait earlier.
-//   - An attempt outside a stretch also waits for the store of the drafts that are in its way. It leaves
-//     their loops a slot, and gives up after draftPatience. No attempt in a stretch waits for it meanwhile.
+//   - An attempt outside a store interval also waits for the store of the drafts that are in its
+//     way. It leaves their loops a slot, and gives up after draftPatience. No attempt in an
+//     interval waits for it meanwhile.
 
 const (
 	// turnInterval is the time between two checks of an attempt that waits for its turn.
@@ -70,7 +71,7 @@ func (e *Entry) mustLetPass(isShort bool) bool {
 			return false
 		case !other.waits():
 			return isShort && (other.stores || !e.stores)
-		case e.stores, e.attempt.InStretch() && !other.attempt.InStretch():
+		case e.stores, e.attempt.InStoreInterval() && !other.attempt.InStoreInterval():
 			return false
 		}
 		return other.ticket < e.ticket || (isShort && other.stores)
@@ -80,12 +81,12 @@ func (e *Entry) mustLetPass(isShort bool) bool {
 // mayAwaitDrafts reports whether the attempt would fit after a store of the loops, and leaves them a slot.
 func (e *Entry) mayAwaitDrafts() bool {
 	g := e.agent
-	if e.attempt.InStretch() || !g.cfg.Drafts.IsStated || !g.tracker.IsCrowdedByDrafts(e.peakBytes()) {
+	if e.attempt.InStoreInterval() || !g.cfg.Drafts.IsStated || !g.tracker.IsCrowdedByDrafts(e.peakBytes()) {
 		return false
 	}
 	waiting := 0
 	for _, other := range g.account.busy {
-		if other.waits() && !other.attempt.InStretch() {
+		if other.waits() && !other.attempt.InStoreInterval() {
 			waiting++
 		}
 	}

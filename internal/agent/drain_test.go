@@ -9,15 +9,18 @@ import (
 	"farm/internal/api"
 )
 
-// inStretch returns the assignment of the task of a stretch that follows so many others.
-func inStretch(task string, draft uint64, stores bool) *api.Instruction {
+// inStoreInterval returns the assignment of the task of a store interval that follows so many
+// others.
+func inStoreInterval(task string, draft uint64, stores bool) *api.Instruction {
 	i := inNamespace(assign(task, "x"), draft+1)
 	i.GetAssign().Step = &api.StepPlace{Stretch: 7, Draft: draft, Stores: stores}
 	return i
 }
 
 // drainWithDraft returns an agent that has a draft and no attempt, and has begun to drain.
-func drainWithDraft(t *testing.T) (*rig, *stream) { return drainAfter(t, inStretch("part", 0, false)) }
+func drainWithDraft(t *testing.T) (*rig, *stream) {
+	return drainAfter(t, inStoreInterval("part", 0, false))
+}
 
 // drainAfter is drainWithDraft for a given assignment of the task "part".
 func drainAfter(t *testing.T, part *api.Instruction) (*rig, *stream) {
@@ -46,14 +49,14 @@ func TestDrainRunsTheTasksOfADraftUntilItsStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, s := drainWithDraft(t)
 		r.wantRunning("it has a draft")
-		s.say(assign("new", "x"), inStretch("first", 1, false), inStretch("second", 2, false))
+		s.say(assign("new", "x"), inStoreInterval("first", 1, false), inStoreInterval("second", 2, false))
 		s.awaitReturns("new")
 		r.expect("start first as x")
 		r.tick(time.Now().Add(2 * time.Hour))
 		r.finish("first")
 		r.expect("start second as x")
 		r.finish("second")
-		s.say(settle("first"), settle("second"), inStretch("store", 3, true))
+		s.say(settle("first"), settle("second"), inStoreInterval("store", 3, true))
 		s.awaitReports("part", "first", "second", "store")
 
 		s.broken <- io.EOF
@@ -80,7 +83,7 @@ func TestDraftDoesNotProlongADrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, s := drainWithDraft(t)
 		r.do(func() { r.Withhold(1) })
-		s.say(inStretch("waiting", 1, false))
+		s.say(inStoreInterval("waiting", 1, false))
 		time.Sleep(time.Hour)
 		s.awaitReturns("waiting")
 		if err := soon(t, r.ended); err != nil {

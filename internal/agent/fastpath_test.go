@@ -25,7 +25,7 @@ func (e attaching) Attach(subtasks []*api.Submit, _ int) ([]chunk.Chunk, error) 
 }
 
 func onFastPath(task string, draft uint64, place *api.StepPlace) *api.Instruction {
-	i := inStretch(task, draft, false)
+	i := inStoreInterval(task, draft, false)
 	place.Round, place.Group = 1, []string{i.GetAssign().Namespace}
 	place.Stretch, place.Draft = 7, draft
 	i.GetAssign().Step = place
@@ -65,7 +65,7 @@ func TestDrainReportsAFastPathWithLargeMessages(t *testing.T) {
 		if c := s.awaitReports("loop/o", "loop/r")[1]; c.Ending != api.Ending_SUCCESS || len(c.Submits) != 1 || c.Draft != 1 {
 			t.Errorf("the report is %v", c)
 		}
-		s.say(settle("loop/r"), inStretch("store", 2, true))
+		s.say(settle("loop/r"), inStoreInterval("store", 2, true))
 		s.awaitReports("loop/o", "loop/r", "store")
 		s.say(settle("store"))
 		if err := soon(t, r.ended); err != nil {

@@ -84,7 +84,7 @@ func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[s
 		if headroom.IsRefusal(err) {
 			err = l.alone(ctx, err)
 		}
-		if a.InStretch() && headroom.IsRefusal(err) && l.awaitRoom(ctx, err, &delay) {
+		if a.InStoreInterval() && headroom.IsRefusal(err) && l.awaitRoom(ctx, err, &delay) {
 			continue
 		}
 		if err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || stop() {
@@ -136,8 +136,8 @@ func (l load) alone(ctx context.Context, refusal error) error {
 	return err
 }
 
-// awaitRoom follows the refusal of an attempt in a stretch, which cannot start again without a loss.
-// It empties the cache, and reports whether another try can succeed.
+// awaitRoom follows the refusal of an attempt in a store interval, which cannot start again without
+// a loss. It empties the cache, and reports whether another try can succeed.
 func (l load) awaitRoom(ctx context.Context, refusal error, delay *time.Duration) bool {
 	g := l.agent
 	g.mu.Lock()

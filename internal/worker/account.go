@@ -17,7 +17,7 @@ func (c *child) Worth() agent.Worth {
 		return agent.Irreplaceable
 	case c.namespace == nil || c.namespace.Items == nil:
 		return agent.Useless
-	case c.servesStretches():
+	case c.servesStoreIntervals():
 		return agent.AwaitsDraft
 	}
 	return agent.Warm

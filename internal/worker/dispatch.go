@@ -20,7 +20,7 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if a.MustCheckCode() {
 		a.NeedsStores = namespace.NeedsStores(a.Namespace.Items, a.Work.GetSource(), a.KeepsCheckpoints())
 	}
-	if a.NeedsStores && a.InStretch() { // a wait would undo its changes, and with them the draft
+	if a.NeedsStores && a.InStoreInterval() { // a wait would undo its changes, and with them the draft
 		return &childless{executor: e, err: runner.DraftLost("the code of the namespace can wait, save checkpoints or import namespaces")}
 	}
 	if a.Keeper() != nil {

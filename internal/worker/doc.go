@@ -30,8 +30,8 @@
 // the same declarations. It ends a child after an attempt that was stopped, timed out, or left
 // goroutines or much memory behind.
 //
-// In a stretch of a loop, a child can keep its changes without encoding them. It then serves only
-// the next task of that draft (draft.go).
+// In a store interval of a loop, a child can keep its changes without encoding them. It then serves
+// only the next task of that draft (draft.go).
 //
 // The memory limit and the number of processors belong to the attempt, not to its child (memory.go). Each
 // report has the processor time and the peak memory of its attempt (usage.go).

@@ -11,10 +11,10 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// In a stretch of a loop, a child can leave the changes of a cell in its engine. It is then the
-// keeper of its namespace's draft, and no search of the pool finds it. Only an attempt for which the
-// tracker names this very child gets it, and that attempt gets no other child. A keeper becomes an
-// ordinary child again by encoding its changes. Otherwise it ends with its draft.
+// In a store interval of a loop, a child can leave the changes of a cell in its engine. It is then
+// the keeper of its namespace's draft, and no search of the pool finds it. Only an attempt for
+// which the tracker names this very child gets it, and that attempt gets no other child. A keeper
+// becomes an ordinary child again by encoding its changes. Otherwise it ends with its draft.
 //
 // A keeper encodes in place of an attempt, which then starts once more: if the attempt stores, if
 // its code declares something, or if the child cannot give it the right memory.
@@ -90,16 +90,16 @@ func (e *cellExecutor) hasPlaceForKeeper(next *attempts.CachedNamespace) bool {
 	return keepers <= places && (next.IsLargeDraft() || e.Agent.HasRoomForKeeper())
 }
 
-// servesStretches reports whether a child keeps a draft, or will keep the next one of its namespace.
-// Only the tracker ends such a child for its memory. The caller must hold the lock.
-func (c *child) servesStretches() bool { return c.keeps || c.namespace.AwaitsDraft() }
+// servesStoreIntervals reports whether a child keeps a draft, or will keep the next one of its
+// namespace. Only the tracker ends such a child for its memory. The caller must hold the lock.
+func (c *child) servesStoreIntervals() bool { return c.keeps || c.namespace.AwaitsDraft() }
 
 // maxChildren returns the size of the pool, with the further places that large drafts use. The caller
 // must hold the lock.
 func (e *cellExecutor) maxChildren() int {
 	large := 0
 	for _, c := range e.children {
-		if c.servesStretches() && c.namespace.IsLargeDraft() {
+		if c.servesStoreIntervals() && c.namespace.IsLargeDraft() {
 			large++
 		}
 	}
@@ -143,13 +143,13 @@ func (e *cellExecutor) retireAbandoned() {
 	}
 }
 
-// lossOf returns an error if an attempt in a loop with stretches has ended in a way for which its
-// task may not be to blame. The loop then repeats its rounds. If the task is at fault, it fails
+// lossOf returns an error if an attempt in a loop with store intervals has ended in a way for which
+// its task may not be to blame. The loop then repeats its rounds. If the task is at fault, it fails
 // again in an ordinary round.
 func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
 	a := cr.attempt
 	hasSucceeded := succeededInChild(res) && !res.exceeded
-	mayRepeat := a.InStretch() || a.Assign.Step.GetMayRepeat()
+	mayRepeat := a.InStoreInterval() || a.Assign.Step.GetMayRepeat()
 	if !mayRepeat || res.unsent || hasSucceeded {
 		return nil
 	}
@@ -158,7 +158,7 @@ func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
 	switch {
 	case isKilled && res.interruption == subprocess.NotInterrupted:
 		return a.KilledInLoop(f)
-	case res.shortage != nil && a.InStretch():
+	case res.shortage != nil && a.InStoreInterval():
 		return res.shortage
 	case cr.request.kind == encodeDraft:
 		return runner.DraftLost(runner.KeeperFailed + f.Text())

@@ -62,7 +62,7 @@ func (l *leader) countKeepers() (n int) {
 	return n
 }
 
-func TestGeneratedStretchesOfCells(t *testing.T) {
+func TestGeneratedStoreIntervalsOfCells(t *testing.T) {
 	for _, engine := range namespace.Engines() {
 		t.Run(engine, func(t *testing.T) {
 			drafttest.Run(t, &loggingCells{leader: start(t, withRealChildren), engine: engine}, 1, 150)
@@ -70,30 +70,30 @@ func TestGeneratedStretchesOfCells(t *testing.T) {
 	}
 }
 
-// stretchOfCells runs cells in the namespaces of one stretch.
-type stretchOfCells struct {
+// storeIntervalOfCells runs cells in the namespaces of one store interval.
+type storeIntervalOfCells struct {
 	*leader
 	counts map[string]uint64
 	memory int64 // for which the cells of run ask
 }
 
-func startStretch(t *testing.T, change func(*Setup)) stretchOfCells {
+func startStoreInterval(t *testing.T, change func(*Setup)) storeIntervalOfCells {
 	l := start(t, func(c *Setup) {
 		withRealChildren(c)
 		change(c)
 	})
 	l.onReport = settleReport
-	return stretchOfCells{leader: l, counts: map[string]uint64{}}
+	return storeIntervalOfCells{leader: l, counts: map[string]uint64{}}
 }
 
 // create runs an ordinary cell in a new namespace.
-func (s stretchOfCells) create(name, source string) {
+func (s storeIntervalOfCells) create(name, source string) {
 	s.send(s.inNamespace(name, 1, name, source, loadOf(0, 0)))
 	s.report(name, 1)
 }
 
-// run runs a cell in the stretch, or a store if there is no source.
-func (s stretchOfCells) run(name, source string) *api.Complete {
+// run runs a cell in the store interval, or a store if there is no source.
+func (s storeIntervalOfCells) run(name, source string) *api.Complete {
 	task := fmt.Sprint(name, "-", s.counts[name])
 	in := s.inNamespace(name, 1, task, source, nil)
 	in.GetAssign().Step = &api.StepPlace{Stretch: 1, Draft: s.counts[name], Stores: source == ""}
@@ -106,7 +106,7 @@ func (s stretchOfCells) run(name, source string) *api.Complete {
 }
 
 func TestMoreDraftsThanChildren(t *testing.T) {
-	s := startStretch(t, func(c *Setup) { c.Slots, c.MaxChildren = 1, 3 })
+	s := startStoreInterval(t, func(c *Setup) { c.Slots, c.MaxChildren = 1, 3 })
 	names := []string{"a", "b", "c", "d", "e"}
 	for _, name := range names {
 		s.create(name, `import "strings"; n := 0; pad := strings.Repeat("x", 1<<17)`)
@@ -135,7 +135,7 @@ func TestOutgrownKeeperEncodes(t *testing.T) {
 	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
-	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.MemoryBytes, c.Parts = 4<<30, 128<<20, newMemoryParts() })
+	s := startStoreInterval(t, func(c *Setup) { c.Memory, c.Limits.MemoryBytes, c.Parts = 4<<30, 128<<20, newMemoryParts() })
 	s.create("a", `import "bytes"; list := [][]byte{bytes.Repeat([]byte{1}, 1<<17)}`)
 	for round := 1; round <= 3; round++ {
 		if c := s.run("a", `list = append(list, bytes.Repeat([]byte{2}, 16<<20))`); c.Ending != api.Ending_SUCCESS {
@@ -151,7 +151,7 @@ func TestKeeperWithoutMemoryIsALoss(t *testing.T) {
 	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
-	s := startStretch(t, func(c *Setup) { c.Limits.MemoryBytes = 128 << 20 })
+	s := startStoreInterval(t, func(c *Setup) { c.Limits.MemoryBytes = 128 << 20 })
 	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
 	s.run("a", "list[0]++")
 	if c := s.run("a", `list = bytes.Repeat([]byte{2}, 8<<30)`); c.Ending != api.Ending_DRAFT_LOST || !strings.Contains(c.Cause, "memory") {
@@ -160,7 +160,7 @@ func TestKeeperWithoutMemoryIsALoss(t *testing.T) {
 }
 
 func TestForgottenDraftEndsItsChild(t *testing.T) {
-	s := startStretch(t, func(*Setup) {})
+	s := startStoreInterval(t, func(*Setup) {})
 	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
 	s.run("a", "list[0]++")
 	if s.countKeepers() != 1 {
@@ -171,7 +171,7 @@ func TestForgottenDraftEndsItsChild(t *testing.T) {
 }
 
 func TestKillInAnOrdinaryRound(t *testing.T) {
-	s := startStretch(t, func(*Setup) {})
+	s := startStoreInterval(t, func(*Setup) {})
 	for mayRepeat, want := range map[bool]api.Ending{false: api.Ending_FAILURE, true: api.Ending_DISTURBED} {
 		task := fmt.Sprint(mayRepeat)
 		in := s.inNamespace(task, 1, task, `import "farm"; farm.Progress(1, 1); for {}`, loadOf(0, 0))
@@ -191,7 +191,7 @@ func TestKillInAnOrdinaryRound(t *testing.T) {
 
 // The requests of the slots add up to the whole offer, but the tasks use little of it.
 func TestRequestLeavesDraftsInTheirChildren(t *testing.T) {
-	s := startStretch(t, func(c *Setup) { c.Slots, c.Memory = 2, 2<<30 })
+	s := startStoreInterval(t, func(c *Setup) { c.Slots, c.Memory = 2, 2<<30 })
 	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
 	s.memory = 1 << 30
 	s.run("a", "list[0]++")
@@ -202,7 +202,7 @@ func TestRequestLeavesDraftsInTheirChildren(t *testing.T) {
 }
 
 func TestLargeDraftsGetFurtherChildren(t *testing.T) {
-	s := startStretch(t, func(c *Setup) { c.Slots, c.MaxChildren, c.Parts = 1, 1, newMemoryParts() })
+	s := startStoreInterval(t, func(c *Setup) { c.Slots, c.MaxChildren, c.Parts = 1, 1, newMemoryParts() })
 	s.w.agent.Lock()
 	s.w.cells.largePlaces = 2
 	s.w.agent.Unlock()
@@ -219,7 +219,7 @@ func TestLargeDraftsGetFurtherChildren(t *testing.T) {
 }
 
 func TestKeeperNoticesGrowthBetweenCells(t *testing.T) {
-	s := startStretch(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
+	s := startStoreInterval(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
 	s.create("a", `import "bytes"; list := [][]byte{bytes.Repeat([]byte{1}, 1<<20)}`)
 	for round := 1; round <= 5; round++ {
 		c := s.run("a", `list = append(list, bytes.Repeat([]byte{2}, 8<<20))`)
@@ -233,7 +233,7 @@ func TestKeeperNoticesGrowthBetweenCells(t *testing.T) {
 
 // The keeper must not count the arrays of earlier rounds, and must store the last one.
 func TestReplacedArrayIsNoGrowth(t *testing.T) {
-	s := startStretch(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
+	s := startStoreInterval(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
 	s.create("a", `import "bytes"; list := make([]byte, 22<<20)`)
 	for round := 1; round <= 4; round++ {
 		if c := s.run("a", `list = bytes.Clone(list); list[0]++`); c.Ending != api.Ending_SUCCESS || c.Shortage != "" {
@@ -247,7 +247,7 @@ func TestReplacedArrayIsNoGrowth(t *testing.T) {
 
 // A cell that declares a variable leaves its draft in the worker's own process.
 func TestIdleChildrenLeaveRoomForPinnedDrafts(t *testing.T) {
-	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 200*mib, 42*mib, newMemoryParts() })
+	s := startStoreInterval(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 200*mib, 42*mib, newMemoryParts() })
 	for _, name := range []string{"a", "b", "c"} {
 		s.create(name, `import "bytes"; list := bytes.Repeat([]byte{1}, 28<<20)`)
 		if c := s.run(name, "list[0]++; declared := 1"); c.Ending != api.Ending_SUCCESS || c.Shortage != "" {

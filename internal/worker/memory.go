@@ -263,7 +263,7 @@ func (e *cellExecutor) retireSurplus() {
 
 // retireIdle ends an idle child that keeps no draft, if there is one.
 func (e *cellExecutor) retireIdle() {
-	i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.servesStretches() })
+	i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.servesStoreIntervals() })
 	if i < 0 {
 		i = slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.keeps })
 	}
@@ -286,7 +286,8 @@ func (e *cellExecutor) limitIdleMemory() {
 	}
 }
 
-// largestIdle returns the size of all idle children, and the largest one that serves no stretches, or nil.
+// largestIdle returns the size of all idle children, and the largest one that serves no store
+// intervals, or nil.
 func (e *cellExecutor) largestIdle() (largest *child, sum int64) {
 	var most int64
 	for _, c := range e.children {
@@ -295,7 +296,7 @@ func (e *cellExecutor) largestIdle() (largest *child, sum int64) {
 		}
 		n := max(c.process.meter.Growth()-idleBytes, 0)
 		sum += n
-		if n > most && !c.servesStretches() {
+		if n > most && !c.servesStoreIntervals() {
 			largest, most = c, n
 		}
 	}

@@ -56,7 +56,8 @@ func (resp *response) usePatches(patches map[string]changes.Patch) {
 	}
 }
 
-// fetchBases fetches the items that a response patches, if the worker has shed them during a stretch.
+// fetchBases fetches the items that a response patches, if the worker has shed them during a store
+// interval.
 func (e *cellExecutor) fetchBases(p *process, cr *childRequest, resp *response) error {
 	var bases map[string]*attempts.LargeItem
 	for key := range resp.patches {

@@ -138,8 +138,8 @@ func taskReply(t *api.Task) *api.Reply { return &api.Reply{Result: &api.Reply_Ta
 // ShowTask returns a view of a task.
 func ShowTask(id string) View { return getTask(&api.GetTask{Id: id}, "") }
 
-// showRetried returns a view of a task whose retry was accepted. The retry of a task that has failed
-// in a stretch removes it, because its loop will create that work again.
+// showRetried returns a view of a task whose retry was accepted. The retry of a task that has
+// failed in a store interval removes it, because its loop will create that work again.
 func showRetried(id string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if s.Task(id) == nil {

@@ -68,7 +68,7 @@ const (
 	Resumed                                // Task's lost attempt continues on Worker, which has returned
 	WorkerStopped                          // an operator has stopped Worker, so it was removed: tell it to end
 	FastPathBegan                          // a loop has left its rounds to the leader, see State.FastPaths
-	FastPathDropped                        // the stretch of the fast-path run with the number Version is lost: tell its workers
+	FastPathDropped                        // the store interval of the fast-path run with the number Version is lost: tell its workers
 )
 
 // Effect is an action that the leader must take. The pointers refer to the state. Read them

@@ -254,11 +254,12 @@ type Complete struct {
 	Replies []string
 	// VotesToStop asks the loop of a task that succeeds to end after this round. It needs feature level 9.
 	VotesToStop bool
-	// Stretch and Draft name the draft on which a task has succeeded, as in the type Draft. They need
-	// feature level 10, unless Stretch is 0.
-	Stretch, Draft uint64
-	// Shortage is empty unless the worker has too little memory for the stretches of the task's loop. The
-	// text tells the user the size, the limit and the setting. A shortage needs feature level 11.
+	// StoreInterval and Draft name the draft on which a task has succeeded, as in the type Draft.
+	// They need feature level 10, unless StoreInterval is 0.
+	StoreInterval, Draft uint64
+	// Shortage is empty unless the worker has too little memory for the store intervals of the
+	// task's loop. The text tells the user the size, the limit and the setting. A shortage needs
+	// feature level 11.
 	Shortage string
 	// Notes has the outcomes of a member's calls in the last superstep of a fast-path run, see
 	// FastPathEnd.Unheard. It needs feature level 11, unless it is empty.
@@ -266,9 +267,9 @@ type Complete struct {
 	// Oversized means with DraftLost that the report of a fast-path run would not fit into the log.
 	// It needs feature level 11.
 	Oversized bool
-	// Undraftable means that the task has done, or could do, what a stretch cannot keep: its code
-	// can wait or import namespaces, it has saved a checkpoint, or its namespace has sent messages
-	// to itself after its removal on the fast path. It needs feature level 12.
+	// Undraftable means that the task has done, or could do, what a store interval cannot keep: its
+	// code can wait or import namespaces, it has saved a checkpoint, or its namespace has sent
+	// messages to itself after its removal on the fast path. It needs feature level 12.
 	Undraftable bool
 }
 
@@ -884,7 +885,7 @@ const (
 	extYield        = 9  // Complete.Yield
 	extStep         = 10 // Submit.Step
 	extVote         = 11 // Complete.VotesToStop
-	extDraft        = 12 // Complete.Stretch and Complete.Draft
+	extDraft        = 12 // Complete.StoreInterval and Complete.Draft
 	extStoreEvery   = 13 // OpenStep.StoreEvery
 	extShortage     = 16 // Complete.Shortage
 	extNotes        = 20 // Complete.Notes
@@ -1031,8 +1032,8 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.VotesToStop {
 		w.put(extVote, nil)
 	}
-	if c.Stretch != 0 {
-		w.put(extDraft, wire.AppendUint(wire.AppendUint(nil, c.Stretch), c.Draft))
+	if c.StoreInterval != 0 {
+		w.put(extDraft, wire.AppendUint(wire.AppendUint(nil, c.StoreInterval), c.Draft))
 	}
 	if c.Shortage != "" {
 		w.put(extShortage, wire.AppendString(nil, c.Shortage))
@@ -1063,8 +1064,8 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 	case extVote:
 		c.VotesToStop = true
 	case extDraft:
-		c.Stretch, c.Draft = value.Uint(), value.Uint()
-		return c.Stretch != 0
+		c.StoreInterval, c.Draft = value.Uint(), value.Uint()
+		return c.StoreInterval != 0
 	case extShortage:
 		c.Shortage = value.String()
 		return c.Shortage != ""

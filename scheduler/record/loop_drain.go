@@ -44,7 +44,7 @@ func (p *LoopPace) Append(b []byte) []byte {
 func RecentPeak(estimate, took int64) int64 { return max(took, estimate-estimate/paceMemory) }
 
 // StartClock begins to measure a round or a store.
-func (h *Stretches) StartClock(at Moment) {
+func (h *StoreIntervals) StartClock(at Moment) {
 	if at.Level >= since.PlannedEnds && h.Every != 0 {
 		h.Pace.Since = at.Now
 	}
@@ -85,7 +85,7 @@ func (c *StoreLoops) AppendTo(b []byte) []byte {
 
 // NeededStores describes the stores that must precede a command.
 type NeededStores struct {
-	Loops []string // for StoreLoops; empty if the command concerns no loop with stretches
+	Loops []string // for StoreLoops; empty if the command concerns no loop with store intervals
 
 	// Awaited names one of them that has drafts which it can still store, or is empty.
 	Awaited   string

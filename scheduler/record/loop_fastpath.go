@@ -36,8 +36,8 @@ func (p *FastPath) Append(b []byte) []byte {
 	return AppendStrings(b, p.Unheard)
 }
 
-// IsIn reports whether a stretch that goes on has a fast-path run in the given phase.
-func (h *Stretches) IsIn(phase FastPathPhase) bool {
+// IsIn reports whether a store interval that goes on has a fast-path run in the given phase.
+func (h *StoreIntervals) IsIn(phase FastPathPhase) bool {
 	return h.Phase == Drafting && h.FastPath.Phase == phase
 }
 
@@ -96,7 +96,7 @@ type AdvanceFastPath struct {
 	Notes   []FastPathNote
 
 	End  *FastPathEnd // nil unless Round is the last one of the fast-path run
-	Lost string       // the cause for which the stretch is lost, or empty
+	Lost string       // the cause for which the store interval is lost, or empty
 }
 
 // FastPathNote is the outcome of a member's calls in one superstep, as far as the journal keeps it.

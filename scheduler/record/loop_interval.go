@@ -8,16 +8,16 @@ import (
 	"farm/scheduler/since"
 )
 
-// stretchPhase is a state in the figure above.
-type stretchPhase uint64
+// storeIntervalPhase is a state in the figure above.
+type storeIntervalPhase uint64
 
 const (
-	Closed     stretchPhase = iota
-	Drafting                // rounds run
-	Storing                 // one task in each member reports its draft
-	Committing              // the store is decided, and its deltas are being applied
-	Lost                    // only within a command: the running tasks are yet to be revoked
-	Discarding              // the tasks and deltas of a lost stretch are being removed
+	Closed     storeIntervalPhase = iota
+	Drafting                      // rounds run
+	Storing                       // one task in each member reports its draft
+	Committing                    // the store is decided, and its deltas are being applied
+	Lost                          // only within a command: the running tasks are yet to be revoked
+	Discarding                    // the tasks and deltas of a lost store interval are being removed
 )
 
 // StoreCause is a reason to store before the interval is over.
@@ -47,25 +47,26 @@ const (
 	ByLimit         StoreCause = 52
 )
 
-// Limits of stretches.
+// Limits of store intervals.
 const (
 	MaxStoreEvery = 24 * 3600 * Second
 	MaxHalvings   = 30
 )
 
-// Stretches has the stored facts about the stretches of one loop. It is zero for a loop that never had any.
-type Stretches struct {
+// StoreIntervals has the stored facts about the store intervals of one loop. It is zero for a loop
+// that never had any.
+type StoreIntervals struct {
 	Every    int64 // the interval; 0 if all rounds are ordinary
 	StoredAt int64 // log time at which done has last grown
 	Proven   bool  // a round has succeeded since the start, the last loss and the last resumption
 
-	// These fields describe the open stretch.
-	Phase    stretchPhase
-	Number   uint64     // no other stretch of the farm has it
+	// These fields describe the open store interval.
+	Phase    storeIntervalPhase
+	Number   uint64     // no other store interval of the farm has it
 	Began    int64      // log time
 	Drafts   []uint64   // accepted tasks, by position
 	Cursor   uint64     // members that the phase has dealt with
-	Wanted   StoreCause // a reason that a task has given; from the level DefaultStretches on, also in an ordinary round
+	Wanted   StoreCause // a reason that a task has given; from the level DefaultStoreIntervals on, also in an ordinary round
 	Withheld WithheldEffects
 
 	// These fields explain a slow loop to its user.
@@ -84,24 +85,24 @@ type Stretches struct {
 }
 
 // IsOpen reports whether the members may have drafts.
-func (h *Stretches) IsOpen() bool { return h.Phase != Closed && h.Phase != Discarding }
+func (h *StoreIntervals) IsOpen() bool { return h.Phase != Closed && h.Phase != Discarding }
 
-// CanBeLost reports whether a stretch is open, and its store is not decided.
-func (h *Stretches) CanBeLost() bool { return h.Phase == Drafting || h.Phase == Storing }
+// CanBeLost reports whether a store interval is open, and its store is not decided.
+func (h *StoreIntervals) CanBeLost() bool { return h.Phase == Drafting || h.Phase == Storing }
 
-func (h *Stretches) Enter(phase stretchPhase) { h.Phase, h.Cursor = phase, 0 }
+func (h *StoreIntervals) Enter(phase storeIntervalPhase) { h.Phase, h.Cursor = phase, 0 }
 
-// DueAt returns the log time from which the open stretch begins no further round.
-func (h *Stretches) DueAt() int64 { return h.Began + h.Every>>h.Halvings }
+// DueAt returns the log time from which the open store interval begins no further round.
+func (h *StoreIntervals) DueAt() int64 { return h.Began + h.Every>>h.Halvings }
 
 // ForgetCode follows a command that may have changed the code of a loop.
-func (h *Stretches) ForgetCode() {
+func (h *StoreIntervals) ForgetCode() {
 	h.Proven = false
 	h.CatchUp.OrdinaryUntil = min(h.CatchUp.OrdinaryUntil, h.CatchUp.Last+1)
 }
 
 // Explain records the cause for which a round was stored, or that it had none.
-func (h *Stretches) Explain(cause StoreCause) {
+func (h *StoreIntervals) Explain(cause StoreCause) {
 	h.Cause = cause
 	h.Streak++
 	if cause == NoCause {
@@ -110,17 +111,18 @@ func (h *Stretches) Explain(cause StoreCause) {
 }
 
 // numbers returns fields in the order of the record.
-func (h *Stretches) numbers() []*uint64 {
+func (h *StoreIntervals) numbers() []*uint64 {
 	return []*uint64{
 		(*uint64)(&h.Phase), &h.Number, &h.Cursor, (*uint64)(&h.Wanted), (*uint64)(&h.Cause), &h.Streak,
 		&h.Count, &h.InRow, &h.Halvings, &h.FailedRound, &h.RetriedRound, &h.Retries, &h.RenamedAfter, &h.Suffix, &h.KeptSuffix,
 	}
 }
 
-// IsUsed reports whether a loop has or has had stretches. Otherwise it stores nothing about them.
-func (h *Stretches) IsUsed() bool { return h.Every != 0 || h.Number != 0 || h.Cadence.HasDefault }
+// IsUsed reports whether a loop has or has had store intervals. Otherwise it stores nothing about
+// them.
+func (h *StoreIntervals) IsUsed() bool { return h.Every != 0 || h.Number != 0 || h.Cadence.HasDefault }
 
-func (h *Stretches) Append(b []byte) []byte {
+func (h *StoreIntervals) Append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.Every), h.StoredAt), h.Began)
 	b = wire.AppendString(wire.AppendBool(b, h.Proven), h.LastLoss)
 	for _, n := range h.numbers() {
@@ -133,7 +135,7 @@ func (h *Stretches) Append(b []byte) []byte {
 	return b
 }
 
-func (h *Stretches) Read(r *wire.Reader) {
+func (h *StoreIntervals) Read(r *wire.Reader) {
 	h.Every, h.StoredAt, h.Began = r.Int(), r.Int(), r.Int()
 	h.Proven, h.LastLoss = r.Bool(), r.String()
 	for _, n := range h.numbers() {
@@ -146,13 +148,13 @@ func (h *Stretches) Read(r *wire.Reader) {
 
 // Draft tells a worker on which variables a task of a loop runs, or how another task shares it with loops.
 type Draft struct {
-	Stretch   uint64  // 0 if the task starts from the committed items, and reports its changes
-	Count     uint64  // tasks of the stretch that run in the namespace before this one
-	Stores    bool    // the task runs no code, and reports the changes of the whole stretch
-	Cell      *Submit // the part of the loop, if its rounds may repeat and the task runs in its group; do not change it
-	Lent      []byte  // fields of an api.Work that a message gets from its step or loop, unless it has its own
-	FallsBack bool    // the loop heeds Complete.Undraftable
-	IsDefault bool    // only with FallsBack: no command has set its interval
+	StoreInterval uint64  // 0 if the task starts from the committed items, and reports its changes
+	Count         uint64  // tasks of the store interval that run in the namespace before this one
+	Stores        bool    // the task runs no code, and reports the changes of the whole store interval
+	Cell          *Submit // the part of the loop, if its rounds may repeat and the task runs in its group; do not change it
+	Lent          []byte  // fields of an api.Work that a message gets from its step or loop, unless it has its own
+	FallsBack     bool    // the loop heeds Complete.Undraftable
+	IsDefault     bool    // only with FallsBack: no command has set its interval
 
 	// A task that opens or reports a fast-path run runs no code. These fields have the number of
 	// the fast-path run.
@@ -160,13 +162,13 @@ type Draft struct {
 	LastSuperstep                  uint64 // of the reported fast-path run
 	Unheard                        bool   // the task's worker is in FastPathEnd.Unheard
 
-	// If GuestSlots is not 0, a task outside a stretch starts only while fewer tasks outside loops run. It also
-	// leaves StretchSlots to stretches.
-	GuestSlots, StretchSlots int
+	// If GuestSlots is not 0, a task outside a store interval starts only while fewer tasks outside
+	// loops run. It also leaves StoreIntervalSlots to store intervals.
+	GuestSlots, StoreIntervalSlots int
 }
 
-// StretchInfo describes the stores of a loop.
-type StretchInfo struct {
+// StoreIntervalInfo describes the stores of a loop.
+type StoreIntervalInfo struct {
 	StoreEvery   int64  // the interval; 0 if all rounds are ordinary
 	IsDefault    bool   // no command has set it
 	StoredAt     int64  // log time at which Done has last grown; only with StoreEvery
@@ -175,7 +177,7 @@ type StretchInfo struct {
 
 	Losses, LossesInRow uint64 // the second counts from the last store
 	LastLoss            string
-	FailedRound         uint64 // a task has failed in this round of a stretch, which was dropped; or 0
+	FailedRound         uint64 // a task has failed in this round of a store interval, which was dropped; or 0
 	CatchesUp           bool   // the loop repeats the rounds before FailedRound, and will fail afterwards
 	StoresBecause       string // the reason why the last rounds were all stored, or empty
 }
@@ -194,13 +196,15 @@ const (
 	UsualStoreRate = 70 << 20
 	WorstStoreRate = 10 << 20
 
-	// A loop names the setting that prevents its stretches when successive rounds have wasted NoticedWaste.
-	// One round counts with at most MaxWasteOfRound, because an outage could be its cause.
+	// A loop names the setting that prevents its store intervals when successive rounds have wasted
+	// NoticedWaste. One round counts with at most MaxWasteOfRound, because an outage could be its
+	// cause.
 	NoticedWaste    = Second
 	MaxWasteOfRound = NoticedWaste / 3
 )
 
-// Cadence has the facts from which a loop chooses its interval. It is zero below the level DefaultStretches.
+// Cadence has the facts from which a loop chooses its interval. It is zero below the level
+// DefaultStoreIntervals.
 type Cadence struct {
 	HasDefault bool // the loop has begun at that level
 	IsDefault  bool // its last command had no OpenStep.StoreEvery
@@ -218,11 +222,11 @@ func (c *Cadence) Append(b []byte) []byte {
 }
 
 // SetStoreEvery follows the command that begins or continues a loop with the given part.
-func (h *Stretches) SetStoreEvery(stated int64, part *Submit, level uint64) {
+func (h *StoreIntervals) SetStoreEvery(stated int64, part *Submit, level uint64) {
 	wasDefault := h.Cadence.IsDefault && h.Every != 0
 	h.Cadence.IsDefault = stated == 0 && h.Cadence.HasDefault
 	switch {
-	case level >= since.DefaultStretches && !part.mayRepeat():
+	case level >= since.DefaultStoreIntervals && !part.mayRepeat():
 		h.Every = 0
 	case !h.Cadence.IsDefault:
 		h.Every = stated
@@ -230,26 +234,26 @@ func (h *Stretches) SetStoreEvery(stated int64, part *Submit, level uint64) {
 		h.Every = DefaultStoreEvery
 	}
 	if !h.IsUsed() {
-		*h = Stretches{} // as after decoding
+		*h = StoreIntervals{} // as after decoding
 	}
 }
 
 // StatedStoreEvery returns the OpenStep.StoreEvery that keeps the interval of a loop.
-func (h *Stretches) StatedStoreEvery() int64 {
+func (h *StoreIntervals) StatedStoreEvery() int64 {
 	if h.Cadence.IsDefault {
 		return 0
 	}
 	return h.Every
 }
 
-// mayRepeat reports whether the rounds of a loop with this part can run in stretches.
+// mayRepeat reports whether the rounds of a loop with this part can run in store intervals.
 func (c *Submit) mayRepeat() bool {
 	o := c.Options
 	return o == nil || (!ActsOutside(o.Needs) && len(o.Imports()) == 0 && o.FailAfterLosses == 0)
 }
 
 // AdaptStoreEvery follows the measurement of a store. It rounds the interval up to whole seconds.
-func (h *Stretches) AdaptStoreEvery(store int64) {
+func (h *StoreIntervals) AdaptStoreEvery(store int64) {
 	if h.Cadence.IsDefault && h.Every != 0 {
 		affordable := (storeShare*store + Second - 1) / Second * Second
 		h.Every = max(DefaultStoreEvery, min(affordable, maxStoreEveryGrowth*h.Every, MaxStoreEvery))
@@ -257,7 +261,7 @@ func (h *Stretches) AdaptStoreEvery(store int64) {
 }
 
 // Want records the first reason to store after the present round.
-func (h *Stretches) Want(cause StoreCause) {
+func (h *StoreIntervals) Want(cause StoreCause) {
 	if h.Wanted == NoCause {
 		h.Wanted = cause
 	}
@@ -268,7 +272,7 @@ func (c *Cadence) TimeToStore(rate uint64) int64 { return int64(c.Changed*1000/r
 
 // KnowsFallbacks reports whether the release of a worker sets Complete.Undraftable, if the farm's level does.
 func (w *Worker) KnowsFallbacks() bool {
-	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.DefaultStretches))
+	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.DefaultStoreIntervals))
 }
 
 // ActsOutside reports whether needs include a grant to change something outside the farm.
@@ -276,14 +280,14 @@ func ActsOutside(needs []string) bool {
 	return kinds.MayWrite(needs) || slices.Contains(needs, kinds.Grant{Access: kinds.Network}.Capability())
 }
 
-// WithheldEffects counts the records of a stretch.
+// WithheldEffects counts the records of a store interval.
 type WithheldEffects struct{ Count, Bytes uint64 }
 
 func (e *WithheldEffects) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, e.Count), e.Bytes)
 }
 
-// losses has the facts about a loop's dropped stretches.
+// losses has the facts about a loop's dropped store intervals.
 type losses struct {
 	Count    uint64
 	InRow    uint64 // since the last store
@@ -291,7 +295,7 @@ type losses struct {
 	LastLoss string
 
 	FailedRound  uint64 // the failed tasks of the loop belong to this dropped round; otherwise 0
-	RetriedRound uint64 // below the level DefaultStretches: the round of the last failure that has used a retry
+	RetriedRound uint64 // below the level DefaultStoreIntervals: the round of the last failure that has used a retry
 	Retries      uint64 // used in that round
 
 	// A repeated round has new task IDs. The parts after RenamedAfter have suffix in place of the
@@ -299,11 +303,12 @@ type losses struct {
 	RenamedAfter, Suffix, KeptSuffix uint64
 }
 
-// Recovery has the facts about the last stretch that a task has spoilt. It is zero below the level DefaultStretches.
+// Recovery has the facts about the last store interval that a task has spoilt. It is zero below the
+// level DefaultStoreIntervals.
 type Recovery struct {
 	Last          uint64 // the loop catches up until it has stored this round
 	Setbacks      uint64 // each store takes one back
-	OrdinaryUntil uint64 // no later round up to this one is in a stretch
+	OrdinaryUntil uint64 // no later round up to this one is in a store interval
 
 	// The repeated round has new tasks. These fields let one of them continue the task that has failed.
 	Round, Position uint64
@@ -318,15 +323,15 @@ func (c *Recovery) Append(b []byte) []byte {
 	return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.InPart), c.UsesRetry), c.IsSkipped)
 }
 
-// RestUntil keeps the rounds up to the given one out of stretches.
+// RestUntil keeps the rounds up to the given one out of store intervals.
 func (c *Recovery) RestUntil(round uint64) { c.OrdinaryUntil = max(c.OrdinaryUntil, round) }
 
 // Only a worker knows whether drafts fit into its memory. If they do not, its reports name a shortage.
 // The loop then stores after the present round, and runs some ordinary rounds. The worker measures
 // those too, so the loop stays ordinary for as long as its variables are too large.
 //
-// Some shortages show only in a stretch, and can cost that stretch. So each loss in a row doubles the
-// number of ordinary rounds before the next try.
+// Some shortages show only in a store interval, and can cost that interval. So each loss in a row
+// doubles the number of ordinary rounds before the next try.
 
 const (
 	// RoundsAfterShortage is the number of ordinary rounds that follow a shortage.
@@ -335,14 +340,15 @@ const (
 	maxShortageDoublings = 6
 )
 
-// shortage is the reason why a loop runs no stretches at present. It is zero if there is none.
+// shortage is the reason why a loop runs no store intervals at present. It is zero if there is
+// none.
 type shortage struct {
 	Text   string
 	rounds uint64 // ordinary rounds that are left
 }
 
 // BeginShortage makes the next rounds ordinary ones. The user sees the reason.
-func (h *Stretches) BeginShortage(reason string) {
+func (h *StoreIntervals) BeginShortage(reason string) {
 	h.Shortage = shortage{Text: reason, rounds: RoundsAfterShortage << min(h.InRow, maxShortageDoublings)}
 }
 

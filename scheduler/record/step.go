@@ -78,7 +78,7 @@ type StepLink struct {
 
 	HeldIndex heap.Position
 	Dismissed bool // see dismissMessage; the link ends in the same entry, so this is not stored
-	Void      bool // the task has stored a draft, or its stretch was dropped; it ends without a record
+	Void      bool // the task has stored a draft, or its store interval was dropped; it ends without a record
 }
 
 // linkPhase is the progress of a live task on its way into a line.
@@ -121,7 +121,7 @@ func (t *Task) IsWithheld() bool             { return t.Link() != nil && t.Link(
 func (t *Task) IsVoid() bool                 { return t.Link() != nil && t.Link().Void }
 func (t *Task) IsOfOtherStep(id string) bool { return t.Link() != nil && t.Link().ID != id }
 
-// IsDropped reports whether the farm has cancelled a task together with its lost stretch.
+// IsDropped reports whether the farm has cancelled a task together with its lost store interval.
 func (t *Task) IsDropped() bool { return t.State == Cancelled && t.IsVoid() }
 
 // hasFailedInStep reports whether a finished task leaves its step incomplete.
@@ -224,8 +224,9 @@ type OpenStep struct {
 	// Task is the part of a loop, without ID and namespace. With Resume, the failed messages run again
 	// with its program and options. A plain step has it only for that purpose.
 	Task *Submit
-	// StoreEvery is the time in nanoseconds after which a loop stores its variables, see scheduler/loop_interval.go. It needs feature
-	// level 10, unless it is 0. That means the default, or ordinary rounds if the loop has begun below the level DefaultStretches.
+	// StoreEvery is the time in nanoseconds after which a loop stores its variables, see
+	// scheduler/loop_interval.go. It needs feature level 10, unless it is 0. That means the
+	// default, or ordinary rounds if the loop has begun below the level DefaultStoreIntervals.
 	StoreEvery int64
 }
 
@@ -362,7 +363,7 @@ type StepInfo struct {
 	Refusal          string // the reason why its next part cannot be created, or empty
 	Blocked          string // the reason why its round cannot end although nothing has failed, or empty
 	Steerable        bool   // it runs, and other work in its group waits for the end of a round
-	StretchInfo
+	StoreIntervalInfo
 }
 
 // StepDetails adds the facts about single namespaces and tasks. The numbers are positions in the group.
@@ -378,14 +379,15 @@ type StepDetails struct {
 	RanAt     int64    // log time of its receipt in the first namespace, or 0
 }
 
-// LoopCounts has the rounds and messages that loops have run, including those of lost stretches.
+// LoopCounts has the rounds and messages that loops have run, including those of lost store
+// intervals.
 type LoopCounts struct {
 	Rounds, Messages                 uint64 // as tasks
 	FastPathRounds, FastPathMessages uint64
 }
 
 // CountRound follows the success of all tasks of a round.
-func (n *LoopCounts) CountRound(h *Stretches) {
+func (n *LoopCounts) CountRound(h *StoreIntervals) {
 	switch {
 	case h.IsIn(OpeningFastPath):
 	case h.IsIn(ReportingFastPath):
@@ -418,7 +420,7 @@ type FastPathInfo struct {
 	Stops             bool // a user has stopped the loop, and waits for the end of the round
 	EndsWithRound     bool
 	EndsWithSuperstep bool   // the farm would refuse or hold back the next calls
-	Lost              string // the cause for which the stretch is lost, or empty
+	Lost              string // the cause for which the store interval is lost, or empty
 }
 
 // IsCutOff reports whether the cut of its round must cancel a live task. The withheld messages

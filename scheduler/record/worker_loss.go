@@ -14,7 +14,8 @@ const (
 )
 
 // AwaitedAttempt is an attempt for which the farm waits, although its worker is silent. From the
-// level AwaitedStretches on, the number 0 stands for the stretch of the loop with that ID.
+// level AwaitedStoreIntervals on, the number 0 stands for the store interval of the loop with that
+// ID.
 type AwaitedAttempt struct {
 	AttemptRef
 	Left int64 // nanoseconds for which leaders will still wait
@@ -78,7 +79,7 @@ func (w *Worker) ReadPatience(r *wire.Reader) {
 }
 
 // Silent reports whether the farm waits for the worker to connect again. All its attempts are then
-// awaited ones, or belong to an awaited stretch.
+// awaited ones, or belong to an awaited store interval.
 func (w *Worker) Silent() bool { return len(w.Awaited) > 0 }
 
 // Began returns the log time from which the age of the current or last attempt counts. It is later

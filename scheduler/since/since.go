@@ -363,8 +363,9 @@ const (
 	// needs or resources. See changeDemand.
 	RevisedShares = 10
 
-	// StoredStretches is the level from which a loop can store its variables only now and then. See scheduler/loop_interval.go.
-	StoredStretches = 10
+	// StoredIntervals is the level from which a loop can store its variables only now and then. See
+	// scheduler/loop_interval.go.
+	StoredIntervals = 10
 	// LoopJournals is the level from which a loop keeps output, warnings, values and files of its
 	// earlier rounds. See loops/history.go.
 	LoopJournals = 10
@@ -398,34 +399,36 @@ const (
 	// UnrepeatedParts is the level from which an interrupted step does not repeat a part with the loss
 	// limit 1 that may have begun. See removeInterruptedPart.
 	UnrepeatedParts = 11
-	// LastingArguments is the level from which a loop remembers its --store-every even if no stretch has
-	// begun. Only the leader of release 0.11 reads that, so LentToMessages ends it.
+	// LastingArguments is the level from which a loop remembers its --store-every even if no store
+	// interval has begun. Only the leader of release 0.11 reads that, so LentToMessages ends it.
 	LastingArguments = 11
 	// ScopedValues is the level from which a journal records the scope of each value. See loops/history_entries.go.
 	ScopedValues = 11
 	// YieldingFiles is the level from which the received files of loops give way on full disks, and from
 	// which the removal of a loop includes its last parts with files. See retention/history.go.
 	YieldingFiles = 11
-	// UncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped stretches.
+	// UncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped store
+	// intervals.
 	UncountedDrops = 11
 	// HeededShortages is the level from which a loop runs ordinary rounds while its drafts do not fit
 	// into a worker. See record/loop_interval.go.
 	HeededShortages = 11
-	// PlannedEnds is the level from which a loop stores its stretch before a worker leaves on purpose.
-	// See loops/drain.go.
+	// PlannedEnds is the level from which a loop stores its store interval before a worker leaves
+	// on purpose. See loops/drain.go.
 	PlannedEnds = 11
 	// KeptSeats is the level from which a running loop keeps slots, lays its members out on them, and
 	// stores early to use other ones. See loops/reservation.go.
 	KeptSeats = 11
-	// AwaitedStretches is the level from which the farm waits for the drafts of a silent worker. See scheduler/loop_interval.go.
-	AwaitedStretches = 11
+	// AwaitedStoreIntervals is the level from which the farm waits for the drafts of a silent
+	// worker. See scheduler/loop_interval.go.
+	AwaitedStoreIntervals = 11
 	// CommonTurns is the level from which loops and the tasks outside jobs take turns too. See scheduler/job_batch.go.
 	CommonTurns = 11
-	// FastPathRounds is the level from which the rounds of a stretch can run outside the log. See
-	// loops/fastpath.go.
+	// FastPathRounds is the level from which the rounds of a store interval can run outside the
+	// log. See loops/fastpath.go.
 	FastPathRounds = 11
-	// NamedDiscards is the level from which a loop blames the full memory, and not a worker, if a discarded attempt
-	// costs its stretch. See awaitMemory.
+	// NamedDiscards is the level from which a loop blames the full memory, and not a worker, if a
+	// discarded attempt costs its store interval. See awaitMemory.
 	NamedDiscards = 11
 	// SeparateEnds is the level from which the undo and the removal of a loop do not overlap. See OtherEndAllowed.
 	SeparateEnds = 11
@@ -440,9 +443,10 @@ const (
 	// FirmAnchors is the level from which no other work takes the last slot beside a draft, and from which
 	// workers divide their slots between loops and other tasks. See loops/reservation.go.
 	FirmAnchors = 12
-	// DefaultStretches is the level from which a new loop has stretches by default, and from which each loop falls
-	// back to ordinary rounds by itself. See loops/interval.go, loops/interval.go and loops/loss.go.
-	DefaultStretches = 12
+	// DefaultStoreIntervals is the level from which a new loop has store intervals by default, and
+	// from which each loop falls back to ordinary rounds by itself. See loops/interval.go,
+	// loops/interval.go and loops/loss.go.
+	DefaultStoreIntervals = 12
 	// RequestedStores is the level from which a loop stores before anything else that farm decides could cost its
 	// rounds. See loops/drain.go.
 	RequestedStores = 12

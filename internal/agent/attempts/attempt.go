@@ -86,8 +86,8 @@ type Attempt struct {
 
 	readOf *readCopy // nil unless it is a read
 	abandonment
-	stretchPlace
-	mayRepeat  bool  // its loop has stretches, although the attempt can be an ordinary one
+	storeIntervalPlace
+	mayRepeat  bool  // its loop has store intervals, although the attempt can be an ordinary one
 	storeBytes int64 // its part of draftMemory.storeBytes
 	// Lender is the namespace of the calls if they wait for this read, which can then use their decoded fields.
 	Lender *CachedNamespace
@@ -120,8 +120,8 @@ type Report struct {
 
 	FileEntries []bundle.Entry // of Files; only in a step
 
-	// In a stretch, an executor with processes names the one in which a successful attempt has run.
-	// Kept means that this process has not encoded the changes, see Attempt.MayKeep.
+	// In a store interval, an executor with processes names the one in which a successful attempt
+	// has run. Kept means that this process has not encoded the changes, see Attempt.MayKeep.
 	Process Process
 	Kept    bool
 	Held    int64 // with Kept: the memory that the process has measured for the namespace, in bytes

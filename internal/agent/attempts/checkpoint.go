@@ -80,18 +80,18 @@ func (t *Tracker) endCalls(a *Attempt) {
 	}
 }
 
-// basisOf returns a hash of the parts of an assignment that can differ between the attempts of a task:
-// its imports and the results of its dependencies. The scheduler adds a namespace that the worker keeps, and
-// the stamps of a transaction that it has assigned in advance.
-// In a stretch the version does not identify the namespace, so the hash includes the draft.
+// basisOf returns a hash of the parts of an assignment that can differ between the attempts of a
+// task: its imports and the results of its dependencies. The scheduler adds a namespace that the
+// worker keeps, and the stamps of a transaction that it has assigned in advance. In a store
+// interval the version does not identify the namespace, so the hash includes the draft.
 func basisOf(in *api.Assign) []byte {
-	stretch := in.Step.GetStretch()
-	if in.Shared == nil && len(in.After) == 0 && stretch == 0 {
+	interval := in.Step.GetStretch()
+	if in.Shared == nil && len(in.After) == 0 && interval == 0 {
 		return nil
 	}
 	h := sha256.New()
-	if stretch != 0 {
-		h.Write(wire.AppendUint(wire.AppendUint(nil, stretch), in.Step.Draft))
+	if interval != 0 {
+		h.Write(wire.AppendUint(wire.AppendUint(nil, interval), in.Step.Draft))
 	}
 	for _, d := range in.After {
 		h.Write(wire.AppendBytes(wire.AppendBytes(wire.AppendString(nil, d.Task), d.Value), d.LargeResult.GetHashes()))

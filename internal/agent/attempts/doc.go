@@ -19,11 +19,12 @@
 //
 // # Drafts
 //
-// In a stretch of a loop, the changes of a namespace stay on the worker as a draft (draft.go). They
-// are in the items, or in one process that has not encoded them, the keeper. Before an executor gets
-// an attempt, the tracker compares its stretch, epoch and count with the draft. If they differ, the
-// tracker reports DRAFT_LOST. It also writes the report of a store, so an executor only runs code,
-// and lets keepers encode ([Tracker.Encoded]). An executor without processes needs to know nothing.
+// In a store interval of a loop, the changes of a namespace stay on the worker as a draft
+// (draft.go). They are in the items, or in one process that has not encoded them, the keeper.
+// Before an executor gets an attempt, the tracker compares its interval, epoch and count with the
+// draft. If they differ, the tracker reports DRAFT_LOST. It also writes the report of a store, so
+// an executor only runs code, and lets keepers encode ([Tracker.Encoded]). An executor without
+// processes needs to know nothing.
 //
 // Any doubt loses the draft: a failure, an interrupted keeper, a success in another process. A copy with a
 // draft is never the base of another epoch or of a read, and an ordinary task gets it only after its
@@ -32,9 +33,9 @@
 //
 // # Fast-path runs
 //
-// On the fast path, the rounds of a stretch run without tasks. The tracker creates an attempt for
-// each member and superstep, passes their messages on, and answers the leader once for each
-// superstep (fastpath.go). An executor runs these attempts like any others in a stretch, see
+// On the fast path, the rounds of a store interval run without tasks. The tracker creates an
+// attempt for each member and superstep, passes their messages on, and answers the leader once for
+// each superstep (fastpath.go). An executor runs these attempts like any others in an interval, see
 // [Attempt.OnFastPath].
 //
 // # Reads

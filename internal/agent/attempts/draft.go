@@ -10,8 +10,8 @@ import (
 	"farm/internal/chunk"
 )
 
-// In a stretch of a loop, reports have no items. The changes stay on the worker as a draft, until a
-// task that stores reports all of them. See "Drafts" in the package comment.
+// In a store interval of a loop, reports have no items. The changes stay on the worker as a draft,
+// until a task that stores reports all of them. See "Drafts" in the package comment.
 //
 // A draft is never undone. Each task names the number of tasks before it, and runs only if exactly
 // so many have succeeded in the draft. So one attempt at most succeeds for each number, and if the
@@ -22,19 +22,19 @@ import (
 // Process identifies a process of an executor. The tracker only compares it.
 type Process any
 
-// draft describes the changes of a namespace in a stretch. It exists from the first success on.
-// While it exists, the items can differ from every committed version.
+// draft describes the changes of a namespace in a store interval. It exists from the first success
+// on. While it exists, the items can differ from every committed version.
 type draft struct {
-	stretch uint64
-	tasks   uint64          // that have succeeded in it
-	changed map[string]bool // keys that it has put or deleted; true if the committed version has the key
-	keeper  Process         // has changes that the items lack; can be nil
-	hasRun  bool            // it has had another attempt than the one that opens a fast-path run
-	encodes bool            // a keeper had to encode early, so no process keeps changes again
-	storing bool            // its keeper has encoded for the store, which is yet to be reported
-	stored  bool            // its changes are reported; only a later task shows that they are committed
-	lost    string          // the reason why it cannot continue, or empty
-	used    time.Time       // end of its last attempt
+	storeInterval uint64
+	tasks         uint64          // that have succeeded in it
+	changed       map[string]bool // keys that it has put or deleted; true if the committed version has the key
+	keeper        Process         // has changes that the items lack; can be nil
+	hasRun        bool            // it has had another attempt than the one that opens a fast-path run
+	encodes       bool            // a keeper had to encode early, so no process keeps changes again
+	storing       bool            // its keeper has encoded for the store, which is yet to be reported
+	stored        bool            // its changes are reported; only a later task shows that they are committed
+	lost          string          // the reason why it cannot continue, or empty
+	used          time.Time       // end of its last attempt
 }
 
 // DraftRef refers to a draft even after its end. The zero value refers to none.
@@ -47,48 +47,51 @@ func (ns *CachedNamespace) Draft() DraftRef { return DraftRef{ns.draft} }
 // that its store is committed. Its rounds can then run again.
 func (r DraftRef) IsDropped() bool { return r.draft != nil && r.draft.lost != "" }
 
-// stretchPlace is the place of an attempt in a stretch, as in api.StepPlace. It is zero outside.
-type stretchPlace struct {
-	stretch, draft uint64
-	stores         bool
-	mayRemove      bool   // the draft goes on after a removal of its namespace
-	opens, reports uint64 // numbers of fast-path runs
+// storeIntervalPlace is the place of an attempt in a store interval, as in api.StepPlace. It is
+// zero outside.
+type storeIntervalPlace struct {
+	storeInterval, draft uint64
+	stores               bool
+	mayRemove            bool   // the draft goes on after a removal of its namespace
+	opens, reports       uint64 // numbers of fast-path runs
 }
 
-func stretchPlaceOf(in *api.Assign) stretchPlace {
+func storeIntervalPlaceOf(in *api.Assign) storeIntervalPlace {
 	if in.Step.GetStretch() == 0 || in.Namespace == "" {
-		return stretchPlace{}
+		return storeIntervalPlace{}
 	}
 	p := in.Step
-	return stretchPlace{stretch: p.Stretch, draft: p.Draft, stores: p.Stores, mayRemove: p.FallsBack, opens: p.OpensSprint, reports: p.ReportsSprint}
+	return storeIntervalPlace{storeInterval: p.Stretch, draft: p.Draft, stores: p.Stores, mayRemove: p.FallsBack, opens: p.OpensSprint, reports: p.ReportsSprint}
 }
 
-// InStretch reports whether the changes of the attempt go into a draft.
-func (a *Attempt) InStretch() bool { return a.stretch != 0 }
+// InStoreInterval reports whether the changes of the attempt go into a draft.
+func (a *Attempt) InStoreInterval() bool { return a.storeInterval != 0 }
 
 // Stores reports whether the attempt runs no code, and reports the changes of its draft. An
 // executor gets it only if the draft has a keeper, and then ends it with Tracker.Encoded.
 func (a *Attempt) Stores() bool { return a.stores }
 
-// MustCheckCode reports whether an executor must set NeedsStores before it runs the attempt. Only the parts of a
-// loop bring code into a stretch, so the first one speaks for the whole draft.
+// MustCheckCode reports whether an executor must set NeedsStores before it runs the attempt. Only
+// the parts of a loop bring code into a store interval, so the first one speaks for the whole
+// draft.
 func (a *Attempt) MustCheckCode() bool {
 	if a.Namespace == nil || !a.Assign.GetStep().GetFallsBack() || a.Work.GetIsMessage() {
 		return false
 	}
 	d := a.Namespace.draft
-	return !a.InStretch() || d == nil || !d.hasRun
+	return !a.InStoreInterval() || d == nil || !d.hasRun
 }
 
-// KeepsCheckpoints reports whether the loop of the attempt must run ordinary rounds if its code can save a
-// checkpoint. The end of a stretch takes the checkpoints with it, and only the user can accept that.
+// KeepsCheckpoints reports whether the loop of the attempt must run ordinary rounds if its code can
+// save a checkpoint. The end of a store interval takes the checkpoints with it, and only the user
+// can accept that.
 func (a *Attempt) KeepsCheckpoints() bool { return a.Assign.GetStep().GetHasDefaultInterval() }
 
-// isUndraftable returns api.Complete.Undraftable for an attempt that ends. In a stretch, a checkpoint
-// matters only if the attempt fails.
+// isUndraftable returns api.Complete.Undraftable for an attempt that ends. In a store interval, a
+// checkpoint matters only if the attempt fails.
 func (a *Attempt) isUndraftable(ending api.Ending) bool {
 	hasSaved := a.saves || a.saved != nil
-	if !a.InStretch() {
+	if !a.InStoreInterval() {
 		return a.NeedsStores || (hasSaved && a.KeepsCheckpoints())
 	}
 	needsCheckpoint := hasSaved && ending != api.Ending_SUCCESS
@@ -97,7 +100,7 @@ func (a *Attempt) isUndraftable(ending api.Ending) bool {
 
 // Keeper returns the only process in which the attempt can run, or nil if the items are complete.
 func (a *Attempt) Keeper() Process {
-	if !a.InStretch() || a.Namespace.draft == nil {
+	if !a.InStoreInterval() || a.Namespace.draft == nil {
 		return nil
 	}
 	return a.Namespace.draft.keeper
@@ -105,7 +108,7 @@ func (a *Attempt) Keeper() Process {
 
 // MayKeep reports whether the process of the attempt can keep its changes without encoding them.
 func (a *Attempt) MayKeep() bool {
-	if !a.InStretch() || a.stores {
+	if !a.InStoreInterval() || a.stores {
 		return false
 	}
 	return a.Namespace.draft == nil || !a.Namespace.draft.encodes
@@ -116,7 +119,7 @@ func (ns *CachedNamespace) IsKeptBy(p Process) bool {
 	return ns.hasOpenDraft() && ns.draft.keeper == p
 }
 
-// hasOpenDraft reports whether the stretch of a loop would be lost with the namespace.
+// hasOpenDraft reports whether the store interval of a loop would be lost with the namespace.
 func (ns *CachedNamespace) hasOpenDraft() bool {
 	d := ns.draft
 	return d != nil && !d.stored && d.lost == ""
@@ -138,13 +141,13 @@ func (ns *CachedNamespace) loseDraft(cause string) {
 // leaveDraft handles the arrival of an attempt at a namespace with a draft. It reports whether the
 // namespace is still in memory.
 //
-// The leader gives all members new epochs when it drops a stretch. So a later task in the same
-// epoch proves that a store is committed. In any other epoch, the version of the copy may stand for
-// other content, and not even a delta can build on it.
+// The leader gives all members new epochs when it drops a store interval. So a later task in the
+// same epoch proves that a store is committed. In any other epoch, the version of the copy may
+// stand for other content, and not even a delta can build on it.
 func (t *Tracker) leaveDraft(ns *CachedNamespace, a *Attempt) bool {
 	sameEpoch := ns.Epoch == a.Assign.Epoch
 	switch {
-	case sameEpoch && (a.stretch == ns.draft.stretch || ns.inUse()):
+	case sameEpoch && (a.storeInterval == ns.draft.storeInterval || ns.inUse()):
 		return true // admit checks the draft when the attempt has its turn
 	case sameEpoch && ns.draft.stored:
 		ns.draft = nil
@@ -160,15 +163,15 @@ func (t *Tracker) leaveDraft(ns *CachedNamespace, a *Attempt) bool {
 // other stores.
 func (t *Tracker) admit(a *Attempt) bool {
 	ns := a.Namespace
-	if d := ns.draft; d != nil && d.stretch != a.stretch {
+	if d := ns.draft; d != nil && d.storeInterval != a.storeInterval {
 		if !d.stored {
 			t.forget(ns)
 			return false
 		}
 		ns.draft = nil
 	}
-	t.recordInStretches(a)
-	if !a.InStretch() {
+	t.recordInStoreIntervals(a)
+	if !a.InStoreInterval() {
 		return t.mayRunOrdinary(a)
 	}
 	t.refuseIfFull(a)
@@ -196,7 +199,7 @@ func (t *Tracker) admit(a *Attempt) bool {
 // whyLost returns the reason why the worker lacks the draft that an attempt names, or "".
 func (t *Tracker) whyLost(a *Attempt) string {
 	switch d := a.Namespace.draft; {
-	case a.stretch == t.drafts.lostStretch:
+	case a.storeInterval == t.drafts.lostStoreInterval:
 		return t.drafts.lostBecause
 	case d == nil && a.draft == 0:
 		return ""
@@ -210,8 +213,8 @@ func (t *Tracker) whyLost(a *Attempt) string {
 	return ""
 }
 
-// finishInDraft is the part of Finish for an attempt in a stretch. It moves the changes from the
-// report into the draft, or from the draft into the report of a store.
+// finishInDraft is the part of Finish for an attempt in a store interval. It moves the changes from
+// the report into the draft, or from the draft into the report of a store.
 func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	ns, keeper := a.Namespace, a.Keeper()
 	switch {
@@ -222,7 +225,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 		return
 	case a.spoilsDraft(r):
 		ns.loseDraft("an earlier task of the namespace has not succeeded")
-		r.Stretch, r.Draft = a.stretch, a.draft
+		r.Stretch, r.Draft = a.storeInterval, a.draft
 		return
 	}
 	cause := t.whyLost(a)
@@ -236,10 +239,10 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 		return
 	}
 	if ns.draft == nil {
-		ns.draft = &draft{stretch: a.stretch, changed: map[string]bool{}}
+		ns.draft = &draft{storeInterval: a.storeInterval, changed: map[string]bool{}}
 	}
 	d := ns.draft
-	r.Stretch, r.Draft = d.stretch, d.tasks
+	r.Stretch, r.Draft = d.storeInterval, d.tasks
 	if !a.OnFastPath {
 		d.tasks++
 	}
@@ -262,7 +265,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	}
 }
 
-// spoilsDraft reports whether the report of an attempt in a stretch ends its draft.
+// spoilsDraft reports whether the report of an attempt in a store interval ends its draft.
 func (a *Attempt) spoilsDraft(r *Report) bool {
 	return r.Ending != api.Ending_SUCCESS || (r.Removes && !a.mayRemove)
 }
@@ -332,7 +335,8 @@ func (r *Report) takeChanges() ItemDelta {
 	return changes
 }
 
-// voidInDraft is undoReported for an attempt in a stretch. Its changes stay, see the top of the file.
+// voidInDraft is undoReported for an attempt in a store interval. Its changes stay, see the top of
+// the file.
 func (t *Tracker) voidInDraft(a *Attempt) {
 	ns := a.Namespace
 	ns.unsettled = slices.DeleteFunc(ns.unsettled, func(b *Attempt) bool { return a == b })

@@ -18,13 +18,13 @@ const logKey = "v/log"
 
 // modelLeader follows the rules of the scheduler and of package leases for one holder.
 type modelLeader struct {
-	committed, drafted string // logs
-	version, epoch     uint64
-	stretch, count     uint64 // stretch is 0 in an ordinary round
-	staged             bool   // the store of this member is accepted, and waits for the others
-	assigned           []*api.Assign
-	known              uint64 // version that the worker has, as far as the leader knows; 0: none
-	toWorker           []*api.Instruction
+	committed, drafted   string // logs
+	version, epoch       uint64
+	storeInterval, count uint64 // store interval is 0 in an ordinary round
+	staged               bool   // the store of this member is accepted, and waits for the others
+	assigned             []*api.Assign
+	known                uint64 // version that the worker has, as far as the leader knows; 0: none
+	toWorker             []*api.Instruction
 }
 
 // draftModel connects a tracker to a leader, and to an executor whose processes can die.
@@ -84,10 +84,11 @@ func (l *modelLeader) revokeFrom(i int) {
 	l.assigned = l.assigned[:i]
 }
 
-// drop ends the stretch without a store, if there is one, and gives the namespace a new epoch.
+// drop ends the store interval without a store, if there is one, and gives the namespace a new
+// epoch.
 func (l *modelLeader) drop() {
 	l.revokeFrom(0)
-	l.stretch, l.count, l.staged, l.drafted = 0, 0, false, l.committed
+	l.storeInterval, l.count, l.staged, l.drafted = 0, 0, false, l.committed
 	l.epoch++
 }
 
@@ -112,11 +113,11 @@ func (m *draftModel) assignTask() {
 	if isStoring || last > 1 {
 		return
 	}
-	if m.stretch == 0 && last < 0 && m.rnd.IntN(2) == 0 {
-		m.stretch = m.next()
+	if m.storeInterval == 0 && last < 0 && m.rnd.IntN(2) == 0 {
+		m.storeInterval = m.next()
 	}
-	a := &api.Assign{Task: fmt.Sprint("t", m.next()), Epoch: m.epoch, Order: m.serial, Step: &api.StepPlace{Stretch: m.stretch}}
-	if m.stretch != 0 {
+	a := &api.Assign{Task: fmt.Sprint("t", m.next()), Epoch: m.epoch, Order: m.serial, Step: &api.StepPlace{Stretch: m.storeInterval}}
+	if m.storeInterval != 0 {
 		a.Step.Draft, a.Step.Stores = m.count+uint64(len(m.assigned)), last < 0 && m.rnd.IntN(3) == 0
 	}
 	m.assigned = append(m.assigned, a)
@@ -129,7 +130,7 @@ func (m *draftModel) complete(c *api.Complete) {
 		m.void(c.Task)
 		return
 	}
-	fits := i == 0 && c.Epoch == m.epoch && c.Base == m.version && c.Stretch == m.stretch && c.Draft == m.count
+	fits := i == 0 && c.Epoch == m.epoch && c.Base == m.version && c.Stretch == m.storeInterval && c.Draft == m.count
 	if c.Ending != api.Ending_SUCCESS || !fits {
 		m.counts[c.Ending.String()]++
 		m.drop()
@@ -155,7 +156,7 @@ func (m *draftModel) acceptItems(a *api.Assign, c *api.Complete) {
 	}
 	m.known = m.version + uint64(len(c.Put))
 	switch {
-	case m.stretch == 0:
+	case m.storeInterval == 0:
 		m.committed, m.version = m.drafted, m.known
 	case a.Step.Stores:
 		m.staged = true
@@ -181,7 +182,7 @@ func (m *draftModel) endStore() {
 		if m.drafted != m.committed {
 			m.version++
 		}
-		m.committed, m.stretch, m.count, m.staged = m.drafted, 0, 0, false
+		m.committed, m.storeInterval, m.count, m.staged = m.drafted, 0, 0, false
 	}
 }
 

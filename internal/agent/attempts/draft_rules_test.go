@@ -17,21 +17,21 @@ import (
 func setTo(value string) ItemDelta { return ItemDelta{Put: map[string][]byte{"v/a": []byte(value)}} }
 
 // newDraft returns a test whose first task has changed the variable a from "committed" to "drafted".
-func newDraft() *stretchTest {
-	s := newStretchTest(item("v/a", "committed"))
+func newDraft() *storeIntervalTest {
+	s := newStoreIntervalTest(item("v/a", "committed"))
 	s.run(setTo("drafted"))
 	return s
 }
 
 // newKeptDraft returns a test whose first task has left its changes in the process "keeper".
-func newKeptDraft() *stretchTest {
-	s := newStretchTest(item("v/a", "committed"))
+func newKeptDraft() *storeIntervalTest {
+	s := newStoreIntervalTest(item("v/a", "committed"))
 	s.runKept("keeper")
 	return s
 }
 
 // runKept lets a task succeed in a process that keeps its changes, and settles it.
-func (s *stretchTest) runKept(p Process) {
+func (s *storeIntervalTest) runKept(p Process) {
 	a := s.start()
 	r := successOf(a)
 	r.Process, r.Kept = p, true
@@ -40,20 +40,20 @@ func (s *stretchTest) runKept(p Process) {
 }
 
 // reportStore assigns the store, which the tracker reports itself. The leader has not answered yet.
-func (s *stretchTest) reportStore() *Attempt {
+func (s *storeIntervalTest) reportStore() *Attempt {
 	key := Key{s.assign(true), 1}
 	s.Next()
 	return s.attempts[key]
 }
 
-// assignOrdinary assigns the task "ordinary", which belongs to no stretch.
-func (s *stretchTest) assignOrdinary(epoch uint64, load *api.Load) {
+// assignOrdinary assigns the task "ordinary", which belongs to no store interval.
+func (s *storeIntervalTest) assignOrdinary(epoch uint64, load *api.Load) {
 	s.out.outbox = nil
 	s.Handle(assign(&api.Assign{Task: "ordinary", Namespace: "n", Epoch: epoch, Load: load}), time.Time{})
 }
 
 // wantRun checks that an executor gets the next task, and the value and version on which it runs.
-func (s *stretchTest) wantRun(t *testing.T, value string, version uint64) *Attempt {
+func (s *storeIntervalTest) wantRun(t *testing.T, value string, version uint64) *Attempt {
 	t.Helper()
 	a := s.Next()
 	if a == nil {
@@ -66,7 +66,7 @@ func (s *stretchTest) wantRun(t *testing.T, value string, version uint64) *Attem
 }
 
 // wantLoss checks that no code runs for the next task, and that its report is a loss.
-func (s *stretchTest) wantLoss(t *testing.T, cause string) {
+func (s *storeIntervalTest) wantLoss(t *testing.T, cause string) {
 	t.Helper()
 	if a := s.Next(); a != nil {
 		t.Fatalf("an executor gets %s", a.Task)
@@ -77,7 +77,7 @@ func (s *stretchTest) wantLoss(t *testing.T, cause string) {
 }
 
 // wantReturn checks that the task "ordinary" goes back, and that the leader must send all items again.
-func (s *stretchTest) wantReturn(t *testing.T) {
+func (s *storeIntervalTest) wantReturn(t *testing.T) {
 	t.Helper()
 	if a := s.Next(); a != nil {
 		t.Fatalf("%s runs on %q", a.Task, a.Namespace.Items["v/a"])
@@ -100,7 +100,7 @@ func TestNoCodeRunsIfTheCountsDiffer(t *testing.T) {
 }
 
 func TestNoCodeRunsWithoutTheDraft(t *testing.T) {
-	s := newStretchTest(item("v/a", "committed"))
+	s := newStoreIntervalTest(item("v/a", "committed"))
 	s.tasks = 1
 	s.assign(false)
 	s.wantLoss(t, "lacks the rounds")
@@ -166,9 +166,9 @@ func TestVoidedReportHoldsBackNoLaterOne(t *testing.T) {
 	}
 }
 
-// The stretch has begun on a change that the leader then refuses.
+// The store interval has begun on a change that the leader then refuses.
 func TestDraftIsLostWithAnUndoneTaskBeforeIt(t *testing.T) {
-	s := newStretchTest()
+	s := newStoreIntervalTest()
 	s.assignOrdinary(1, &api.Load{Version: 1})
 	ordinary := s.Next()
 	s.Start(ordinary, noExecution{}, time.Time{})
@@ -179,7 +179,7 @@ func TestDraftIsLostWithAnUndoneTaskBeforeIt(t *testing.T) {
 	s.wantLoss(t, "undone a task before the stretch")
 }
 
-func TestNextStretchCanBeginBeforeTheAnswerToAStore(t *testing.T) {
+func TestNextStoreIntervalCanBeginBeforeTheAnswerToAStore(t *testing.T) {
 	s := newDraft()
 	s.reportStore()
 	s.Handle(assign(&api.Assign{Task: "next", Namespace: "n", Epoch: 1, Step: &api.StepPlace{Stretch: 8}}), time.Time{})
@@ -201,7 +201,7 @@ func TestTaskAfterAStoreContinuesItsVersion(t *testing.T) {
 }
 
 func TestStoreWithoutChangesMakesNoVersion(t *testing.T) {
-	s := newStretchTest(item("v/a", "committed"))
+	s := newStoreIntervalTest(item("v/a", "committed"))
 	s.run(ItemDelta{})
 	s.settle(s.reportStore(), 2)
 	s.assignOrdinary(1, nil)
@@ -221,7 +221,7 @@ func TestNewEpochStartsFromTheCommittedItems(t *testing.T) {
 	s := newDraft()
 	s.run(setTo("of a size")) // as long as "committed"
 	bytes := s.MemoryBytes
-	s.assign(false) // it still waits when the stretch is dropped
+	s.assign(false) // it still waits when the store interval is dropped
 	s.assignOrdinary(2, &api.Load{Version: 1, Items: []*api.Item{item("v/a", "committed")}})
 	s.wantRun(t, "committed", 1)
 	if s.Len() != 1 || s.MemoryBytes != bytes {
@@ -317,9 +317,9 @@ func TestKeeperIsNeededOnlyWhileItsDraftIsOpen(t *testing.T) {
 }
 
 func TestEndedDraftIsEvictedLikeAnyNamespace(t *testing.T) {
-	for name, end := range map[string]func(*stretchTest){
-		"stored": func(s *stretchTest) { s.settle(s.reportStore(), 3) },
-		"lost":   func(s *stretchTest) { s.loseStretch(7, "too large") },
+	for name, end := range map[string]func(*storeIntervalTest){
+		"stored": func(s *storeIntervalTest) { s.settle(s.reportStore(), 3) },
+		"lost":   func(s *storeIntervalTest) { s.loseStoreInterval(7, "too large") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDraft()
@@ -358,7 +358,7 @@ func TestStoreWithoutChunksHasWholeValues(t *testing.T) {
 
 func TestReadBorrowsNoFieldsOfADraft(t *testing.T) {
 	load := firstVersion(kinds.TinyObjectBytes)
-	s := newStretchTest(load.Items...)
+	s := newStoreIntervalTest(load.Items...)
 	s.run(ItemDelta{Put: map[string][]byte{"v/n": []byte("2")}})
 	r := &reader{Tracker: s.Tracker, t: t, clock: time.Now()}
 	r.read("n", load)

@@ -21,21 +21,22 @@ type reportBox struct {
 func (o *reportBox) ReportSoon(c *api.Complete) { o.Report(c) }
 func (o *reportBox) Report(c *api.Complete)     { o.last = c }
 
-// stretchTest runs the tasks of one stretch in the namespace n, which begins at version 1.
-type stretchTest struct {
+// storeIntervalTest runs the tasks of one store interval in the namespace n, which begins at
+// version 1.
+type storeIntervalTest struct {
 	*Tracker
 	out   *reportBox
 	tasks uint64
 	load  *api.Load // for the next assignment
 }
 
-func newStretchTest(items ...*api.Item) *stretchTest {
+func newStoreIntervalTest(items ...*api.Item) *storeIntervalTest {
 	out := &reportBox{}
-	return &stretchTest{Tracker: New(out, 1), out: out, load: &api.Load{Version: 1, Items: items}}
+	return &storeIntervalTest{Tracker: New(out, 1), out: out, load: &api.Load{Version: 1, Items: items}}
 }
 
-// assign assigns the next task of the stretch, and returns its ID.
-func (s *stretchTest) assign(stores bool) string {
+// assign assigns the next task of the store interval, and returns its ID.
+func (s *storeIntervalTest) assign(stores bool) string {
 	id, place := fmt.Sprint("t", s.tasks), &api.StepPlace{Stretch: 7, Draft: s.tasks, Stores: stores}
 	s.Handle(assign(&api.Assign{Task: id, Namespace: "n", Epoch: 1, Load: s.load, Step: place}), time.Time{})
 	s.tasks++
@@ -43,8 +44,8 @@ func (s *stretchTest) assign(stores bool) string {
 	return id
 }
 
-// start assigns and starts the next task of the stretch.
-func (s *stretchTest) start() *Attempt {
+// start assigns and starts the next task of the store interval.
+func (s *storeIntervalTest) start() *Attempt {
 	s.assign(false)
 	a := s.Next()
 	s.Start(a, noExecution{}, time.Time{})
@@ -56,21 +57,21 @@ func successOf(a *Attempt) Report {
 }
 
 // succeed ends a running task with the given changes.
-func (s *stretchTest) succeed(a *Attempt, d ItemDelta) {
+func (s *storeIntervalTest) succeed(a *Attempt, d ItemDelta) {
 	r := successOf(a)
 	r.SetChanges(d, 0)
 	s.Finish(a, r, time.Time{})
 }
 
 // run lets a task succeed with the given changes, and settles it.
-func (s *stretchTest) run(d ItemDelta) {
+func (s *storeIntervalTest) run(d ItemDelta) {
 	a := s.start()
 	s.succeed(a, d)
 	s.settle(a, 2)
 }
 
 func TestStoreHasAllChangesOfTheDraft(t *testing.T) {
-	s := newStretchTest(&api.Item{Key: "v/same", Value: []byte("0")}, &api.Item{Key: "v/old", Value: []byte("0")})
+	s := newStoreIntervalTest(&api.Item{Key: "v/same", Value: []byte("0")}, &api.Item{Key: "v/old", Value: []byte("0")})
 	s.run(ItemDelta{Put: map[string][]byte{"v/a": []byte("1"), "v/brief": []byte("1")}, Delete: []string{"v/old"}})
 	s.run(ItemDelta{Put: map[string][]byte{"v/a": []byte("2")}, Delete: []string{"v/brief"}})
 	if c := s.out.last; len(c.Put)+len(c.Delete) > 0 || c.Stretch != 7 || c.Draft != 1 {
@@ -93,7 +94,7 @@ func TestOnlyTheStoreUploadsChunks(t *testing.T) {
 	for i := range 1 << 18 {
 		value = fmt.Append(value, i*i)
 	}
-	s := newStretchTest()
+	s := newStoreIntervalTest()
 	s.run(ItemDelta{Put: map[string][]byte{"v/a": value}})
 	var d ItemDelta
 	patch := changes.Patch{{From: 9, To: 10, Bytes: []byte("x")}}
@@ -118,7 +119,7 @@ func TestOnlyTheStoreUploadsChunks(t *testing.T) {
 }
 
 func TestDraftWaitsForItsSlot(t *testing.T) {
-	s := newStretchTest()
+	s := newStoreIntervalTest()
 	s.run(ItemDelta{})
 	s.assign(false)
 	s.out.outbox = nil
@@ -165,8 +166,8 @@ func TestDrainingWorkerAsksSoonAboutIdleDrafts(t *testing.T) {
 	}
 }
 
-func droppedDraft(stretch uint64) *api.Instruction {
-	return &api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: &api.DraftName{Namespace: "n", Stretch: stretch}}}
+func droppedDraft(interval uint64) *api.Instruction {
+	return &api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: &api.DraftName{Namespace: "n", Stretch: interval}}}
 }
 
 func TestLateAnswerLeavesAStoredDraft(t *testing.T) {
@@ -179,7 +180,7 @@ func TestLateAnswerLeavesAStoredDraft(t *testing.T) {
 
 func TestReadsDoNotFollowAStore(t *testing.T) {
 	committed := &api.Item{Key: "v/a", Value: []byte("committed")}
-	s := newStretchTest(committed)
+	s := newStoreIntervalTest(committed)
 	s.run(ItemDelta{Put: map[string][]byte{"v/a": []byte("drafted")}})
 	s.assign(true)
 	s.Next()

@@ -65,7 +65,7 @@ func (t *Tracker) Shrink(bytes int64) {
 		switch {
 		case ns.loadedBytes > 2*ns.SmallBytes && len(ns.Large) > 0:
 			t.shed(ns)
-		case !ns.inStretches():
+		case !ns.inStoreIntervals():
 			t.evictIfUnused(ns)
 		}
 	}

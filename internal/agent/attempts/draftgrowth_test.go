@@ -26,7 +26,7 @@ func TestKeepersCollectOnlyIfUnmeasuredMemoryMayNotFit(t *testing.T) {
 	m := newMemoryTest(t)
 	want := func(name string, collects bool) {
 		t.Helper()
-		a := &Attempt{Namespace: m.namespaces[name], stretchPlace: stretchPlace{stretch: uint64(name[0])}}
+		a := &Attempt{Namespace: m.namespaces[name], storeIntervalPlace: storeIntervalPlace{storeInterval: uint64(name[0])}}
 		if got := m.MustCollect(a); got != collects {
 			t.Errorf("with %+v, the keeper of %s collects: %v", m.drafts.draftBytes, name, got)
 		}

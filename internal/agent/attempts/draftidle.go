@@ -7,8 +7,8 @@ import (
 )
 
 // A draft never expires, because it may wait for days for the slowest member of its group. The
-// leader tells the holder when it drops a stretch, but that instruction is lost if the stream breaks.
-// So the worker asks about each draft that has had no task for a while.
+// leader tells the holder when it drops a store interval, but that instruction is lost if the
+// stream breaks. So the worker asks about each draft that has had no task for a while.
 //
 // Nobody tells a worker about the end of a loop either. So a namespace that gets no task after its
 // store becomes an ordinary part of the cache again, and its process gives way like any other.
@@ -38,7 +38,7 @@ func (t *Tracker) TakeIdleDrafts(now time.Time) (names []*api.DraftName) {
 	for e := t.recent.Back(); e != nil && len(names) < maxIdleDrafts; e = e.Prev() {
 		ns := e.Value.(*CachedNamespace)
 		if ns.hasIdleDraft() && now.Sub(ns.draft.used) >= idleTime {
-			names = append(names, &api.DraftName{Namespace: ns.Name, Stretch: ns.draft.stretch})
+			names = append(names, &api.DraftName{Namespace: ns.Name, Stretch: ns.draft.storeInterval})
 		}
 	}
 	for _, name := range names { // the next question begins with the others
@@ -47,22 +47,23 @@ func (t *Tracker) TakeIdleDrafts(now time.Time) (names []*api.DraftName) {
 	return names
 }
 
-// releaseIdleMembers stops counting the namespaces that have waited in vain for their next stretch.
-// A large store can take minutes, so its first members stay until this worker has stored the last one.
+// releaseIdleMembers stops counting the namespaces that have waited in vain for their next store
+// interval. A large store can take minutes, so its first members stay until this worker has stored
+// the last one.
 func (t *Tracker) releaseIdleMembers(now time.Time) {
 	var idle []*CachedNamespace
 	isOpen := map[uint64]bool{}
 	for e := t.drafts.members.Front(); e != nil; e = e.Next() {
 		switch ns := e.Value.(*CachedNamespace); {
 		case ns.hasUnreportedRounds():
-			isOpen[ns.draft.stretch] = true
+			isOpen[ns.draft.storeInterval] = true
 		case ns.inUse():
 		case ns.draft == nil || now.Sub(ns.draft.used) >= idleDraftTime:
 			idle = append(idle, ns)
 		}
 	}
 	for _, ns := range idle {
-		if ns.draft == nil || !isOpen[ns.draft.stretch] {
+		if ns.draft == nil || !isOpen[ns.draft.storeInterval] {
 			t.drafts.removeMember(ns)
 			t.updateMemory(ns)
 		}
@@ -71,10 +72,11 @@ func (t *Tracker) releaseIdleMembers(now time.Time) {
 
 func (ns *CachedNamespace) hasIdleDraft() bool { return ns.hasUnreportedRounds() && !ns.inUse() }
 
-// dropDraft follows the leader's answer. The stretch may have been stored since the question.
+// dropDraft follows the leader's answer. The store interval may have been stored since the
+// question.
 func (t *Tracker) dropDraft(name *api.DraftName) {
 	ns := t.namespaces[name.GetNamespace()]
-	if ns != nil && ns.hasIdleDraft() && ns.draft.stretch == name.GetStretch() {
+	if ns != nil && ns.hasIdleDraft() && ns.draft.storeInterval == name.GetStretch() {
 		t.forget(ns)
 	}
 }

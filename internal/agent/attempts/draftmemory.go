@@ -57,12 +57,13 @@ func (l *DraftLimits) Ceiling() int64 { return l.Offered + ReserveBytes/2 }
 
 // BookedUse is the memory that running attempts really use of their requests, in bytes.
 type BookedUse struct {
-	Foreign int64 // attempts that belong to no loop with stretches
+	Foreign int64 // attempts that belong to no loop with store intervals
 	Rounds  int64 // attempts in keepers, beyond their variables
 }
 
-// Add counts a running attempt that has booked some memory, and whose process is so large. It leaves
-// out the tasks of loops that load or store variables, because no round of a stretch has that cost.
+// Add counts a running attempt that has booked some memory, and whose process is so large. It
+// leaves out the tasks of loops that load or store variables, because no round of a store interval
+// has that cost.
 func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
 	switch {
 	case !a.mayRepeat:
@@ -72,9 +73,9 @@ func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
 	}
 }
 
-// draftBytes is the memory of one namespace that stretches use, or of all of them.
+// draftBytes is the memory of one namespace that store intervals use, or of all of them.
 type draftBytes struct {
-	all        int64 // variables, also between two stretches
+	all        int64 // variables, also between two store intervals
 	open       int64 // the part in open drafts
 	pinned     int64 // items of open drafts that only this worker has
 	unmeasured int64 // further memory of their keepers, see draftgrowth.go
@@ -94,8 +95,9 @@ func (b *draftBytes) add(other draftBytes, sign int64) {
 // draftMemory is the part of a Tracker that limits its drafts.
 type draftMemory struct {
 	draftBytes
-	// members has the namespaces whose last attempts were in stretches, the most recent one first,
-	// until releaseIdleMembers. A full cache asks for room after each task, and can have 200,000 others.
+	// members has the namespaces whose last attempts were in store intervals, the most recent one
+	// first, until releaseIdleMembers. A full cache asks for room after each task, and can have
+	// 200,000 others.
 	members list.List
 
 	stores      []*Attempt // admitted by beginStore, until the leader's answer
@@ -107,16 +109,16 @@ type draftMemory struct {
 	// mostChanging is the greatest result of changingBytes since the worker last had no open draft.
 	mostChanging int64
 
-	// The last stretch that the worker has given up for lack of memory.
-	lostStretch uint64
-	lostBecause string
+	// The last store interval that the worker has given up for lack of memory.
+	lostStoreInterval uint64
+	lostBecause       string
 }
 
-// AwaitsDraft reports whether a large namespace is between the calls of two stretches of its loop. The
-// tracker then counts the memory of its process and evicts the namespace if necessary, so an executor
-// need not. The namespace can be nil.
+// AwaitsDraft reports whether a large namespace is between the calls of two store intervals of its
+// loop. The tracker then counts the memory of its process and evicts the namespace if necessary, so
+// an executor need not. The namespace can be nil.
 func (ns *CachedNamespace) AwaitsDraft() bool {
-	if !ns.IsLargeDraft() || !ns.inStretches() || ns.Items == nil {
+	if !ns.IsLargeDraft() || !ns.inStoreIntervals() || ns.Items == nil {
 		return false
 	}
 	return !ns.hasOpenDraft() || ns.draft.storing || !ns.draft.hasRun
@@ -125,32 +127,32 @@ func (ns *CachedNamespace) AwaitsDraft() bool {
 // IsLargeDraft reports whether a namespace, which can be nil, has at least LargeDraftBytes.
 func (ns *CachedNamespace) IsLargeDraft() bool { return ns != nil && ns.ItemBytes >= LargeDraftBytes }
 
-// recordInStretches follows the attempt whose turn it is in a namespace.
-func (t *Tracker) recordInStretches(a *Attempt) {
+// recordInStoreIntervals follows the attempt whose turn it is in a namespace.
+func (t *Tracker) recordInStoreIntervals(a *Attempt) {
 	switch ns := a.Namespace; {
-	case ns.inStretches() && a.InStretch():
+	case ns.inStoreIntervals() && a.InStoreInterval():
 		t.drafts.members.MoveToFront(ns.member)
-	case a.InStretch():
+	case a.InStoreInterval():
 		ns.member = t.drafts.members.PushFront(ns)
 		t.updateMemory(ns)
-	case ns.inStretches():
+	case ns.inStoreIntervals():
 		t.drafts.removeMember(ns)
 		t.updateMemory(ns)
 	}
 }
 
-func (ns *CachedNamespace) inStretches() bool { return ns.member != nil }
+func (ns *CachedNamespace) inStoreIntervals() bool { return ns.member != nil }
 
 func (d *draftMemory) removeMember(ns *CachedNamespace) {
-	if ns.inStretches() {
+	if ns.inStoreIntervals() {
 		d.members.Remove(ns.member)
 		ns.member, ns.memory = nil, keeperMemory{}
 	}
 }
 
-// measureDraft returns the memory of a namespace in stretches.
+// measureDraft returns the memory of a namespace in store intervals.
 func (ns *CachedNamespace) measureDraft() (b draftBytes) {
-	if !ns.inStretches() {
+	if !ns.inStoreIntervals() {
 		return b
 	}
 	b.all = ns.variableBytes()
@@ -182,7 +184,7 @@ func (ns *CachedNamespace) hasDrafted(key string) bool {
 	return isChanged
 }
 
-// variableLimit returns the size of variables up to which loops should run in stretches.
+// variableLimit returns the size of variables up to which loops should run in store intervals.
 func (t *Tracker) variableLimit() int64 {
 	free := max(t.Limits.Offered-t.Booked.Foreign, 0)
 	return min(free*draftPercent/100, max(free-t.Booked.Rounds, 0)/2)
@@ -237,60 +239,62 @@ func (t *Tracker) lackOfOwnMemory() string {
 	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB", t.drafts.pinned>>20, setting, limit>>20)
 }
 
-// refuseIfFull gives up a stretch whose next draft would not fit. That stretch has only just begun.
+// refuseIfFull gives up a store interval whose next draft would not fit. That interval has only
+// just begun.
 func (t *Tracker) refuseIfFull(a *Attempt) {
 	if a.draft > 0 || a.Namespace.draft != nil {
 		return
 	}
 	if bytes := t.drafts.open + a.Namespace.variableBytes(); t.exceedsOffer(bytes) {
-		t.loseStretch(a.stretch, t.lackOfOffer(bytes))
+		t.loseStoreInterval(a.storeInterval, t.lackOfOffer(bytes))
 	}
 }
 
-// relieve gives up the stretch with the largest draft if the worker cannot wait for a store: another
-// task uses the memory that it was promised, the keepers have outgrown the account within one round, or
-// the worker's own process could run out of memory.
+// relieve gives up the store interval with the largest draft if the worker cannot wait for a store:
+// another task uses the memory that it was promised, the keepers have outgrown the account within
+// one round, or the worker's own process could run out of memory.
 func (t *Tracker) relieve() {
 	maxPinned, _ := t.Limits.pinnedLimit()
 	switch d := &t.drafts; {
 	case t.Booked.Foreign > 0 && d.open > 0 && t.exceedsOffer(d.open):
-		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
+		t.loseStoreInterval(t.largestStoreInterval(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
 	case t.Limits.IsStated && d.held+t.PinnedShare() > t.Limits.Ceiling():
-		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
+		t.loseStoreInterval(t.largestStoreInterval(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
 	case maxPinned > 0 && d.pinned > maxPinned+maxPinned/3:
-		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
+		t.loseStoreInterval(t.largestStoreInterval(func(b draftBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
 	}
 }
 
-// largestStretch returns the stretch whose open drafts have the greatest size.
-func (t *Tracker) largestStretch(size func(draftBytes) int64) (largest uint64) {
+// largestStoreInterval returns the store interval whose open drafts have the greatest size.
+func (t *Tracker) largestStoreInterval(size func(draftBytes) int64) (largest uint64) {
 	sizes := map[uint64]int64{}
 	for e := t.recent.Front(); e != nil; e = e.Next() {
 		ns := e.Value.(*CachedNamespace)
 		if !ns.hasOpenDraft() {
 			continue
 		}
-		sizes[ns.draft.stretch] += size(ns.countedDraft)
-		if sizes[ns.draft.stretch] > sizes[largest] {
-			largest = ns.draft.stretch
+		sizes[ns.draft.storeInterval] += size(ns.countedDraft)
+		if sizes[ns.draft.storeInterval] > sizes[largest] {
+			largest = ns.draft.storeInterval
 		}
 	}
 	return largest
 }
 
-// loseStretch gives up all drafts of a stretch for lack of memory. Its next task reports that.
-func (t *Tracker) loseStretch(stretch uint64, cause string) {
-	t.drafts.lostStretch, t.drafts.lostBecause = stretch, cause
+// loseStoreInterval gives up all drafts of a store interval for lack of memory. Its next task
+// reports that.
+func (t *Tracker) loseStoreInterval(interval uint64, cause string) {
+	t.drafts.lostStoreInterval, t.drafts.lostBecause = interval, cause
 	for _, ns := range t.namespaces { // the order does not matter
-		if ns.hasOpenDraft() && ns.draft.stretch == stretch {
+		if ns.hasOpenDraft() && ns.draft.storeInterval == interval {
 			ns.loseDraft(cause)
 			t.updateMemory(ns)
 		}
 	}
 }
 
-// limitMembers evicts the namespaces between two stretches whose processes do not fit beside the
-// drafts. It then sheds chunks, until all namespaces fit into so many bytes.
+// limitMembers evicts the namespaces between two store intervals whose processes do not fit beside
+// the drafts. It then sheds chunks, until all namespaces fit into so many bytes.
 func (t *Tracker) limitMembers(limit int64) {
 	d := &t.drafts
 	hasTooManyProcesses := func() bool { return t.Limits.Offered > 0 && d.all > d.open && d.all > t.variableLimit() }
@@ -304,7 +308,7 @@ func (t *Tracker) limitMembers(limit int64) {
 	}
 }
 
-// shed frees the chunks of a namespace in stretches, as far as the farm has them.
+// shed frees the chunks of a namespace in store intervals, as far as the farm has them.
 func (t *Tracker) shed(ns *CachedNamespace) {
 	if ns.running == nil {
 		t.dropChunks(ns)
@@ -313,7 +317,7 @@ func (t *Tracker) shed(ns *CachedNamespace) {
 
 // dropChunks is shed for a namespace whose chunks no executor is using.
 func (t *Tracker) dropChunks(ns *CachedNamespace) {
-	hasChanges := func(a *Attempt) bool { return !a.InStretch() || a.stores }
+	hasChanges := func(a *Attempt) bool { return !a.InStoreInterval() || a.stores }
 	isRead := t.reads.copies[ns.Name] != nil // the copy can share the items
 	if isRead || slices.ContainsFunc(ns.unsettled, hasChanges) {
 		return

@@ -12,12 +12,12 @@ import (
 const mib = 1 << 20
 
 // memoryTest runs the tasks of loops in many namespaces, on a worker that offers 100 MiB. The first
-// letter of a namespace names its loop, and is the number of its stretch.
+// letter of a namespace names its loop, and is the number of its store interval.
 type memoryTest struct {
 	*Tracker
 	t     *testing.T
 	out   *reportBox
-	tasks map[string]uint64 // in the stretch, by namespace
+	tasks map[string]uint64 // in the store interval, by namespace
 	round uint64
 }
 
@@ -42,7 +42,8 @@ func (m *memoryTest) send(name string, place *api.StepPlace) {
 	m.Handle(assign(in), time.Time{})
 }
 
-// next assigns the next task of a stretch, and starts it. It returns nil if no executor gets a task.
+// next assigns the next task of a store interval, and starts it. It returns nil if no executor gets
+// a task.
 func (m *memoryTest) next(name string, stores bool) *Attempt {
 	m.send(name, &api.StepPlace{Stretch: uint64(name[0]), Draft: m.tasks[name], Stores: stores})
 	m.tasks[name]++
@@ -245,7 +246,7 @@ func TestEndedLoopLeavesOrdinaryNamespaces(t *testing.T) {
 	m.keep("b1", mib)
 }
 
-func TestYoungStretchGivesWay(t *testing.T) {
+func TestYoungStoreIntervalGivesWay(t *testing.T) {
 	m := newMemoryTest(t)
 	m.runOrdinary("b1", variableOf(6*mib))
 	m.keep("a1", 45*mib)
@@ -303,7 +304,7 @@ func TestReportNamesTheLimitThatDraftsExceed(t *testing.T) {
 	m.wantShortage(m.pin("c2", 2*mib), "its own process has 4 MiB of unstored variables, but its --own-memory permits 3 MiB")
 }
 
-func TestOrdinaryRoundShowsThatAStretchWouldNotFit(t *testing.T) {
+func TestOrdinaryRoundShowsThatAStoreIntervalWouldNotFit(t *testing.T) {
 	m := newMemoryTest(t)
 	m.keep("b1", 40*mib)
 	run := func(name, want string) {

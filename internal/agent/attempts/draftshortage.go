@@ -9,8 +9,8 @@ import (
 // If the drafts on a worker exceed a limit of draftmemory.go, its reports name that shortage. The loop
 // then stores after the present round, so it loses nothing, and goes on with ordinary rounds.
 //
-// An ordinary round shows whether the next stretch would fit. Its namespaces can leave the cache at
-// once, so the tracker adds up their sizes as they pass.
+// An ordinary round shows whether the next store interval would fit. Its namespaces can leave the
+// cache at once, so the tracker adds up their sizes as they pass.
 
 // maxMeasuredLoops limits Tracker.rounds. Nobody tells a worker about the end of a loop.
 const maxMeasuredLoops = 256
@@ -37,15 +37,16 @@ func (s *roundSize) add(round uint64, ns *CachedNamespace) int64 {
 	return max(s.bytes, s.earlierBytes)
 }
 
-// nameShortage completes the report of a task whose loop has stretches. The namespace has its changes.
+// nameShortage completes the report of a task whose loop has store intervals. The namespace has its
+// changes.
 func (t *Tracker) nameShortage(a *Attempt, place *api.StepPlace) {
 	switch c, ns := a.report.Complete, a.Namespace; {
-	case c.Ending == api.Ending_DRAFT_LOST && a.InStretch() && a.stretch == t.drafts.lostStretch:
+	case c.Ending == api.Ending_DRAFT_LOST && a.InStoreInterval() && a.storeInterval == t.drafts.lostStoreInterval:
 		c.Shortage = t.drafts.lostBecause
 	case c.Ending != api.Ending_SUCCESS:
 	case a.stores:
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
-	case a.InStretch():
+	case a.InStoreInterval():
 		c.Shortage = t.shortageOf(t.drafts.open)
 	default:
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
@@ -68,7 +69,8 @@ func (t *Tracker) measureRound(ns *CachedNamespace, place *api.StepPlace) int64 
 	return t.rounds[loop].add(place.Round, ns)
 }
 
-// shortageOf explains why stretches with so many bytes of variables do not fit, or returns "".
+// shortageOf explains why store intervals with so many bytes of variables do not fit, or returns
+// "".
 func (t *Tracker) shortageOf(bytes int64) string {
 	return t.shortageWith(bytes, t.drafts.mostChanging)
 }

@@ -17,8 +17,8 @@ func (t *Tracker) mayEncode(a *Attempt) bool {
 	return t.beginStore(a, bytes, mustWait)
 }
 
-// mayRunOrdinary reports whether an attempt outside a stretch can start. It limits only loops with
-// stretches, in namespaces of which the cache cannot hold two.
+// mayRunOrdinary reports whether an attempt outside a store interval can start. It limits only
+// loops with store intervals, in namespaces of which the cache cannot hold two.
 //
 // The process has the old variables of all these tasks. To receive the changes of one task, it needs
 // twice their size as free memory. Its whole memory is twice DraftLimits.Own.

@@ -9,9 +9,9 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// On the fast path, the rounds of a stretch run without tasks (see package superstep). The tracker
-// then creates the attempts itself, and these are called calls. They take slots, processes and
-// drafts like all other attempts, but the leader never hears of them. Their reports stay here.
+// On the fast path, the rounds of a store interval run without tasks (see package superstep). The
+// tracker then creates the attempts itself, and these are called calls. They take slots, processes
+// and drafts like all other attempts, but the leader never hears of them. Their reports stay here.
 //
 // A draft counts its tasks, so that the leader can detect outdated variables. It does not count
 // calls, because the leader does not know them. Instead, the task that reports a fast-path run must
@@ -96,7 +96,7 @@ type member struct {
 
 // openingWait is the extra time for which a task that opens a fast-path run waits for a slot. The
 // scheduler has put the member beside its neighbours. If the worker returned the task, the member
-// could run elsewhere for the whole stretch.
+// could run elsewhere for the whole store interval.
 const openingWait = 5 * time.Second
 
 // openingTime returns openingWait if such a task is next in the namespace, and otherwise 0.

@@ -68,7 +68,7 @@ func (t *Tracker) queueCall(m *member) {
 	at, ns := m.fastPath.at, m.ns
 	a := &Attempt{Namespace: ns, OnFastPath: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
 	a.mayRemove = m.part.Step.FallsBack
-	a.Number, a.stretch, a.draft = 1, ns.draft.stretch, ns.draft.tasks
+	a.Number, a.storeInterval, a.draft = 1, ns.draft.storeInterval, ns.draft.tasks
 	if at.Superstep == 0 {
 		a.Task, a.Assign, a.Work = m.partID(at.Round), m.part, m.partWork
 		m.part.Step.Round = at.Round

@@ -13,7 +13,7 @@ import (
 )
 
 // fastPathWorker is a tracker with its outbox. Its helpers play the leader, for a loop with the
-// stretch 7.
+// store interval 7.
 type fastPathWorker struct {
 	*Tracker
 	outbox

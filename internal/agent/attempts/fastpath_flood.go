@@ -28,8 +28,8 @@ func (c *sentCounts) reset() { *c = sentCounts{} }
 // refuseFlood counts the subtasks of a successful call, and makes its report a failure if they exceed a limit.
 //
 // That failure drops the round, so the later calls of the superstep fail too if they send anything.
-// The earlier messages go, because a report with so many would lose the stretch, and hide the
-// error.
+// The earlier messages go, because a report with so many would lose the store interval, and hide
+// the error.
 func (s *fastPath) refuseFlood(r *Report) {
 	c := &s.sent
 	if c.refusal == "" {

@@ -359,7 +359,7 @@ func TestInterruptionsLoseTheFastPath(t *testing.T) {
 	}
 }
 
-func TestDroppedStretchEndsItsFastPath(t *testing.T) {
+func TestDroppedStoreIntervalEndsItsFastPath(t *testing.T) {
 	for name, drop := range map[string]func(*fastPathWorker){
 		"abandoned": func(w *fastPathWorker) { w.tell(w.batch(superstep.Abandon, 0, 0)) },
 		"forgotten": func(w *fastPathWorker) { w.handle(&api.Instruction{Do: &api.Instruction_Forget{Forget: "c0"}}) },
@@ -669,7 +669,7 @@ func TestShortageEndsTheFastPathWithItsRound(t *testing.T) {
 
 func TestLossForMemoryReachesTheReport(t *testing.T) {
 	w := onFastPath(t)
-	w.loseStretch(7, "no memory")
+	w.loseStoreInterval(7, "no memory")
 	w.wantNoCall()
 	if a := w.takeAnswer(); a.Exit != superstep.Failure {
 		t.Errorf("the answer is %+v", a)
@@ -836,7 +836,8 @@ func BenchmarkShuffle(b *testing.B) {
 	}
 }
 
-// Otherwise an executor could end the process of the last stretch, and each stretch would load all variables again.
+// Otherwise an executor could end the process of the last store interval, and each interval would
+// load all variables again.
 func TestLargeMemberAwaitsItsDraftUntilItsFirstCall(t *testing.T) {
 	w := newFastPathWorker(t, 1, 0)
 	w.open(5)

@@ -5,42 +5,43 @@ import (
 	"time"
 )
 
-// A worker gets more attempts than it has slots: short tasks in advance, all tasks of a stretch,
-// and the calls of the fast path, which the leader does not even know. In one queue, the longest
-// attempts would end up in all slots. So the attempts for the ordinary slots wait in lanes, and the
-// next slot goes to the lane with the fewest running attempts, and among equals to the guests or to
-// the earliest candidate:
+// A worker gets more attempts than it has slots: short tasks in advance, all tasks of a store
+// interval, and the calls of the fast path, which the leader does not even know. In one queue, the
+// longest attempts would end up in all slots. So the attempts for the ordinary slots wait in lanes,
+// and the next slot goes to the lane with the fewest running attempts, and among equals to the
+// guests or to the earliest candidate:
 //
-//	guests    tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
-//	stretch   one lane for the tasks and calls of each stretch
-//	ordinary  all other attempts
+//	guests         tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
+//	storeInterval  one lane for the tasks and calls of each store interval
+//	ordinary       all other attempts
 //
-// A guest holds its slot against stretches until the leader has answered its report, because the
-// next guest arrives with that answer. Suppose that a fast-path run has calls of a second, and a
-// map has inputs of 50 milliseconds. A call would otherwise take the slot after each input.
+// A guest holds its slot against store intervals until the leader has answered its report, because
+// the next guest arrives with that answer. Suppose that a fast-path run has calls of a second, and
+// a map has inputs of 50 milliseconds. A call would otherwise take the slot after each input.
 
-// laneWait is the extra time for which an attempt waits for a slot that a stretch has borrowed. If the worker
-// returned the attempt, the stretch could take the slot again before the attempt is back.
+// laneWait is the extra time for which an attempt waits for a slot that a store interval has
+// borrowed. If the worker returned the attempt, the interval could take the slot again before the
+// attempt is back.
 const laneWait = 5 * time.Second
 
 // lane is a queue for the ordinary slots.
 type lane struct {
-	queue   slotQueue
-	stretch uint64
-	running int // including the discarded attempts that have not ended
+	queue         slotQueue
+	storeInterval uint64
+	running       int // including the discarded attempts that have not ended
 }
 
 // lanes has the queues for the ordinary slots.
 type lanes struct {
 	ordinary, guests lane
-	stretches        []*lane
+	storeIntervals   []*lane
 
 	arrivals uint64 // of candidates
 
-	inStretches  int            // running attempts of these lanes
-	outsideSteps int            // running attempts of the ordinary lane that have come before the loops
-	guestSlots   int            // according to the last guest
-	guestLines   map[string]int // guests in any phase, by their namespaces; "" has the private ones
+	inStoreIntervals int            // running attempts of these lanes
+	outsideSteps     int            // running attempts of the ordinary lane that have come before the loops
+	guestSlots       int            // according to the last guest
+	guestLines       map[string]int // guests in any phase, by their namespaces; "" has the private ones
 }
 
 // laneOf returns the lane of an attempt that is not Pooled, and creates it if necessary.
@@ -48,22 +49,22 @@ func (l *lanes) laneOf(a *Attempt) *lane {
 	switch {
 	case a.isGuest:
 		return &l.guests
-	case !a.InStretch():
+	case !a.InStoreInterval():
 		return &l.ordinary
 	}
-	for _, s := range l.stretches {
-		if s.stretch == a.stretch {
+	for _, s := range l.storeIntervals {
+		if s.storeInterval == a.storeInterval {
 			return s
 		}
 	}
-	s := &lane{stretch: a.stretch}
-	l.stretches = append(l.stretches, s)
+	s := &lane{storeInterval: a.storeInterval}
+	l.storeIntervals = append(l.storeIntervals, s)
 	return s
 }
 
 // arrive follows the assignment of an attempt.
 func (l *lanes) arrive(a *Attempt) {
-	a.isGuest = a.Assign.GuestSlots > 0 && !a.Pooled && !a.InStretch()
+	a.isGuest = a.Assign.GuestSlots > 0 && !a.Pooled && !a.InStoreInterval()
 	if !a.isGuest {
 		return
 	}
@@ -89,8 +90,8 @@ func (l *lanes) leave(a *Attempt) {
 func (l *lanes) count(a *Attempt, by int) {
 	a.lane.running += by
 	switch {
-	case a.InStretch():
-		l.inStretches += by
+	case a.InStoreInterval():
+		l.inStoreIntervals += by
 	case !a.isGuest && !a.inStep:
 		l.outsideSteps += by
 	}
@@ -102,15 +103,15 @@ func (l *lanes) start(a *Attempt) {
 	l.count(a, 1)
 }
 
-// slotsOfStretches returns the number of attempts that all stretches together may run.
-func (l *lanes) slotsOfStretches(slots int) int {
+// slotsOfStoreIntervals returns the number of attempts that all store intervals together may run.
+func (l *lanes) slotsOfStoreIntervals(slots int) int {
 	present := len(l.guestLines) + max(l.guestLines[""]-1, 0)
 	held := max(l.guests.running, min(present, l.guestSlots-l.outsideSteps))
 	return max(slots-held-l.ordinary.running, 1)
 }
 
-// roomFor returns the number of attempts like the given one that may start outside stretches, once these
-// have given back the slots that they have borrowed.
+// roomFor returns the number of attempts like the given one that may start outside store intervals,
+// once these have given back the slots that they have borrowed.
 func (l *lanes) roomFor(a *Attempt, slots int) int {
 	room := slots - int(a.Assign.StretchSlots) - l.ordinary.running - l.guests.running
 	if a.isGuest {
@@ -119,7 +120,7 @@ func (l *lanes) roomFor(a *Attempt, slots int) int {
 	return room
 }
 
-// mayStart reports whether an attempt outside stretches leaves the slots that loops keep.
+// mayStart reports whether an attempt outside store intervals leaves the slots that loops keep.
 func (l *lanes) mayStart(a *Attempt, slots int) bool {
 	hasLimit := a.isGuest || a.Assign.StretchSlots > 0
 	return !hasLimit || l.roomFor(a, slots) > 0
@@ -138,8 +139,8 @@ func (l *lanes) choose(slots int, blocked []*lane) (best *lane) {
 	}
 	consider(&l.guests)
 	consider(&l.ordinary)
-	if len(l.guestLines) == 0 || l.inStretches < l.slotsOfStretches(slots) {
-		for _, s := range l.stretches {
+	if len(l.guestLines) == 0 || l.inStoreIntervals < l.slotsOfStoreIntervals(slots) {
+		for _, s := range l.storeIntervals {
 			consider(s)
 		}
 	}
@@ -157,7 +158,7 @@ func (t *Tracker) Next() *Attempt {
 		}
 		switch a := t.next(&c.queue); {
 		case a == nil:
-		case a.InStretch(), t.lanes.mayStart(a, t.slots):
+		case a.InStoreInterval(), t.lanes.mayStart(a, t.slots):
 			return a
 		default:
 			t.Requeue(a)
@@ -166,23 +167,25 @@ func (t *Tracker) Next() *Attempt {
 	}
 }
 
-// returnLateInLanes is the part of ReturnWaiting for the lanes. It also drops the lanes of idle stretches.
+// returnLateInLanes is the part of ReturnWaiting for the lanes. It also drops the lanes of idle
+// store intervals.
 func (t *Tracker) returnLateInLanes(before time.Time) {
 	l := &t.lanes
 	for _, c := range []*lane{&l.guests, &l.ordinary} {
 		t.returnLate(&c.queue, before, t.owedTo(c))
 	}
-	for _, s := range slices.Clone(l.stretches) {
+	for _, s := range slices.Clone(l.storeIntervals) {
 		t.returnLate(&s.queue, before, 0)
 	}
-	l.stretches = slices.DeleteFunc(l.stretches, func(s *lane) bool { return s.running == 0 && s.queue.len() == 0 })
+	l.storeIntervals = slices.DeleteFunc(l.storeIntervals, func(s *lane) bool { return s.running == 0 && s.queue.len() == 0 })
 }
 
-// owedTo returns the number of a lane's candidates that only wait for the slots that stretches have borrowed.
+// owedTo returns the number of a lane's candidates that only wait for the slots that store
+// intervals have borrowed.
 func (t *Tracker) owedTo(c *lane) int {
 	a := c.queue.first()
 	if a == nil || t.Draining || a.Assign.StretchSlots == 0 {
 		return 0
 	}
-	return min(t.lanes.roomFor(a, t.slots), t.lanes.inStretches)
+	return min(t.lanes.roomFor(a, t.slots), t.lanes.inStoreIntervals)
 }

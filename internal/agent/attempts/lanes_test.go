@@ -31,8 +31,9 @@ func (s *laneScene) guests(names ...string) {
 	}
 }
 
-// stretch assigns the parts of a stretch, whose names consist of a letter for the stretch and a position.
-func (s *laneScene) stretch(letter byte, members int) {
+// storeInterval assigns the parts of a store interval, whose names consist of a letter for the
+// interval and a position.
+func (s *laneScene) storeInterval(letter byte, members int) {
 	for i := range members {
 		name := fmt.Sprintf("%c%d", letter, i)
 		place := &api.StepPlace{Round: 2, Stretch: uint64(letter)}
@@ -71,7 +72,7 @@ func TestGuestsInAdvanceLeaveTheKeptSlots(t *testing.T) {
 	s := newLaneScene(t)
 	s.guests("g0", "g1", "g2", "g3")
 	s.wantRunning("g0 g1")
-	s.stretch('a', 4)
+	s.storeInterval('a', 4)
 	s.wantRunning("a0 a1 g0 g1")
 	s.finish("a0")
 	s.finish("g0")
@@ -80,7 +81,7 @@ func TestGuestsInAdvanceLeaveTheKeptSlots(t *testing.T) {
 
 func TestGuestHoldsItsSlotUntilTheAnswer(t *testing.T) {
 	s := newLaneScene(t)
-	s.stretch('a', 8)
+	s.storeInterval('a', 8)
 	s.wantRunning("a0 a1 a2 a3")
 	s.guests("g0")
 	s.finish("a0")
@@ -91,9 +92,9 @@ func TestGuestHoldsItsSlotUntilTheAnswer(t *testing.T) {
 	s.wantRunning("a1 a2 a3 a4")
 }
 
-func TestGuestsWaitForTheSlotsThatAStretchHasBorrowed(t *testing.T) {
+func TestGuestsWaitForTheSlotsThatAStoreIntervalHasBorrowed(t *testing.T) {
 	s := newLaneScene(t)
-	s.stretch('a', 4)
+	s.storeInterval('a', 4)
 	s.wantRunning("a0 a1 a2 a3")
 	s.guests("g0", "g1", "g2")
 	*s.out = nil
@@ -103,16 +104,16 @@ func TestGuestsWaitForTheSlotsThatAStretchHasBorrowed(t *testing.T) {
 	s.out.expect(t, "return g0.1", "return g1.1")
 }
 
-func TestSmallStretchPassesALargeOne(t *testing.T) {
+func TestSmallStoreIntervalPassesALargeOne(t *testing.T) {
 	s := newLaneScene(t)
-	s.stretch('a', 8)
+	s.storeInterval('a', 8)
 	s.wantRunning("a0 a1 a2 a3")
-	s.stretch('b', 1)
+	s.storeInterval('b', 1)
 	s.finish("a0")
 	s.wantRunning("a1 a2 a3 b0")
 }
 
-func TestOrdinaryRoundLeavesTheSlotOfAStretch(t *testing.T) {
+func TestOrdinaryRoundLeavesTheSlotOfAStoreInterval(t *testing.T) {
 	s := newLaneScene(t)
 	for i := range 4 {
 		s.tracker.Handle(assign(&api.Assign{Task: fmt.Sprint("p", i), StretchSlots: 1, Step: &api.StepPlace{Round: 1}}), s.now)

@@ -165,7 +165,8 @@ func (x *LargeItem) Replace(item []byte, cutting chunk.Cutting) *LargeItem {
 		return SplitItem(item, cutting)
 	}
 	edits := x.narrow(changes.Edit{To: x.Size(), Bytes: item})
-	// SplitItem also finds the chunks that have moved far, so it is better for a long stretch without equal blocks.
+	// SplitItem also finds the chunks that have moved far, so it is better for a long store
+	// interval without equal blocks.
 	isLong := func(e changes.Edit) bool { return min(len(e.Bytes), e.To-e.From) > chunk.MaxLongBytes }
 	resembles := edits.NewBytes() < len(item)/2 && !slices.ContainsFunc(edits, isLong)
 	if resembles && headroom.Check(x.PatchBytes(edits)+int64(edits.NewBytes())) == nil {

@@ -38,7 +38,7 @@ type CachedNamespace struct {
 	countedBytes   int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
 	loadedBytes    int64 // likewise for Tracker.LoadedBytes
 	recent         *list.Element
-	draft          *draft  // nil unless a stretch has changed the namespace, see draft.go
+	draft          *draft  // nil unless a store interval has changed the namespace, see draft.go
 	fastPathLeader *member // nil unless the draft is on the fast path, see fastpath.go
 
 	// See draftmemory.go.
@@ -346,7 +346,7 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 	n := ns.ItemBytes + NamespaceBytes + int64(len(ns.Items))*64
 	t.LoadedBytes += n - absent - ns.loadedBytes
 	ns.loadedBytes = n - absent
-	if ns.inStretches() {
+	if ns.inStoreIntervals() {
 		n -= absent
 	}
 	t.MemoryBytes += n - ns.countedBytes

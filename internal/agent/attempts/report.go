@@ -19,7 +19,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	if r.Complete != nil && a.isUndraftable(r.Ending) {
 		r.Undraftable = true
 	}
-	if a.InStretch() {
+	if a.InStoreInterval() {
 		t.finishInDraft(a, &r)
 	}
 	if a.OnFastPath && a.State == Running {
@@ -42,7 +42,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 		if wanted {
 			t.applyReport(a)
 		}
-		if a.InStretch() {
+		if a.InStoreInterval() {
 			t.updateMemory(ns)
 		}
 		if wanted && a.mayRepeat {
@@ -81,7 +81,7 @@ func (t *Tracker) applyReport(a *Attempt) {
 		ns.blockedBy = a
 	case r.Removes && !a.mayRemove:
 		ns.blockedBy = a
-	case a.InStretch(): // the draft has the changes
+	case a.InStoreInterval(): // the draft has the changes
 	case r.Ending == api.Ending_SUCCESS && len(r.Put)+len(r.Delete) > 0:
 		undo := ns.apply(r.Changes)
 		a.undo = &undo

@@ -63,7 +63,7 @@ type Tracker struct {
 	fastPaths   fastPaths
 
 	drafts  draftMemory
-	rounds  map[string]*roundSize // of loops with stretches, by their first namespaces
+	rounds  map[string]*roundSize // of loops with store intervals, by their first namespaces
 	askedAt time.Time             // see TakeIdleDrafts
 
 }
@@ -188,8 +188,8 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	}
 	t.attempts[a.Key] = a
 	t.hasNewWork = true
-	a.inStep, a.stretchPlace = in.Step != nil, stretchPlaceOf(in)
-	a.mayRepeat = a.InStretch() || in.Step.GetMayRepeat()
+	a.inStep, a.storeIntervalPlace = in.Step != nil, storeIntervalPlaceOf(in)
+	a.mayRepeat = a.InStoreInterval() || in.Step.GetMayRepeat()
 	t.nameBytes += a.nameBytes()
 	if bulk.Unmarshal(in.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes
@@ -285,7 +285,7 @@ func (t *Tracker) void(a *Attempt) {
 		return
 	case a.State == Running:
 		t.discard(a)
-	case a.State == Reported && a.InStretch():
+	case a.State == Reported && a.InStoreInterval():
 		t.voidInDraft(a)
 	case a.State == Reported && a.Namespace != nil:
 		t.undoReported(a)

@@ -8,7 +8,7 @@ import (
 	"farm/internal/api"
 )
 
-// problemLosses is the number of lost stretches in a row that are a problem.
+// problemLosses is the number of lost store intervals in a row that are a problem.
 const problemLosses = 3
 
 // loops finds the loops that do not continue by themselves, or only when a limit has passed, the
@@ -30,11 +30,11 @@ func (f *finder) loops() {
 	}
 }
 
-// keepsLosing reports whether the recent stretches of a loop were all lost. The count falls only when
-// a stretch is stored, so it means nothing for a loop that begins no further stretch.
+// keepsLosing reports whether the recent store intervals of a loop were all lost. The count falls
+// only when an interval is stored, so it means nothing for a loop that begins no further interval.
 func keepsLosing(l *api.Step) bool {
-	beginsStretches := l.State == "running" && l.StoreEvery > 0 && l.StoresBecause == ""
-	return beginsStretches && l.LossesInRow >= problemLosses
+	beginsStoreIntervals := l.State == "running" && l.StoreEvery > 0 && l.StoresBecause == ""
+	return beginsStoreIntervals && l.LossesInRow >= problemLosses
 }
 
 // NamedLoops is the number of loops that a problem names as the holders of space.

@@ -1,5 +1,5 @@
-// Package superstep has the messages of a fast-path run, in which the rounds of a stretch run
-// outside the log.
+// Package superstep has the messages of a fast-path run, in which the rounds of a store interval
+// run outside the log.
 //
 // For each superstep, the leader sends a [Batch] to each worker that has calls in it, and awaits
 // one [Answer] from each. Superstep 0 of a round runs the parts. Each further superstep delivers
@@ -64,7 +64,8 @@ const (
 	// the reporting tasks wait for them. End has no answer. It precedes the first reporting task on
 	// each stream, so it can come twice.
 	End
-	// Abandon means that the stretch is lost. The worker stops its calls, and does not answer.
+	// Abandon means that the store interval is lost. The worker stops its calls, and does not
+	// answer.
 	Abandon
 	// Repeat is like Run, but a worker that has begun the superstep ignores it. It precedes End on
 	// a new stream.
@@ -144,8 +145,8 @@ func (n Note) Size() int { return noteBytes + len(n.Outcome) }
 // Answer is the message of a worker to the leader after a superstep.
 type Answer struct {
 	Place
-	// Lost is the reason why the worker cannot continue the stretch, or empty. Such an answer can
-	// come at any time, and only its FastPath counts.
+	// Lost is the reason why the worker cannot continue the store interval, or empty. Such an
+	// answer can come at any time, and only its FastPath counts.
 	Lost string
 	Exit Exit
 

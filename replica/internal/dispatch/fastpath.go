@@ -16,7 +16,7 @@ const (
 	handOverPoll     = 5 * time.Millisecond
 	// handOverEcho is the time after a hand-over in which no fast-path run begins. The dispatcher
 	// learns only a moment later that it no longer leads. If it began a fast-path run meanwhile,
-	// the loop would lose its stretch.
+	// the loop would lose its store interval.
 	handOverEcho = time.Second
 )
 

@@ -265,8 +265,8 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 // oversizedReport returns the failure that replaces a report that does not fit into the log.
 //
 // The report of a fast-path run has the messages of many calls, each of which may have kept its
-// limits. So the task does not fail, and the loop only loses its stretch. Complete.Oversized makes
-// the loop repeat these rounds as tasks, without the fast path.
+// limits. So the task does not fail, and the loop only loses its store interval. Complete.Oversized
+// makes the loop repeat these rounds as tasks, without the fast path.
 func (d *Dispatcher) oversizedReport(c *record.Complete) *record.Complete {
 	status := record.Permanent
 	d.store.FSM.View(func(s *scheduler.State) {

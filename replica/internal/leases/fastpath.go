@@ -259,7 +259,7 @@ func (p *fastPath) end(now time.Time) {
 	p.stage, p.news.end = ending, e
 }
 
-// lose asks the log to drop the stretch, unless the fast-path run has already ended.
+// lose asks the log to drop the store interval, unless the fast-path run has already ended.
 func (p *fastPath) lose(cause string) {
 	if p.stage < ending {
 		p.stage, p.news.lost = ending, cause

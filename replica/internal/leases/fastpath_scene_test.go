@@ -93,7 +93,7 @@ func (s *fastPathScene) succeed() {
 		d := s.s.DraftOf(t)
 		s.number = max(s.number, d.OpensFastPath)
 		s.step(&record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: fmt.Sprint("w", i), Incarnation: 1, Status: record.Success, Epoch: t.Epoch,
-			BaseVersion: s.s.Namespace(t.Namespace).Version, Stretch: d.Stretch, Draft: d.Count, Duration: int64(time.Second / 2)})
+			BaseVersion: s.s.Namespace(t.Namespace).Version, StoreInterval: d.StoreInterval, Draft: d.Count, Duration: int64(time.Second / 2)})
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // runs in the state, sees no progress, and starts them.
 //
 // After a crash, the state can also show no progress although some supersteps have run. The workers
-// then refuse the first superstep of the new leader, and the stretch is lost.
+// then refuse the first superstep of the new leader, and the store interval is lost.
 
 // fastPathTable has the fast-path runs of one leadership.
 type fastPathTable struct {
@@ -99,7 +99,7 @@ func (t *fastPathTable) forget(p *fastPath) {
 	delete(t.byNumber, p.Number)
 }
 
-// drop tells the workers of a fast-path run that its stretch is lost.
+// drop tells the workers of a fast-path run that its store interval is lost.
 func (t *fastPathTable) drop(number uint64) {
 	p := t.byNumber[number]
 	if p == nil {

@@ -233,7 +233,7 @@ func TestInvalidPiecesEndTheStream(t *testing.T) {
 	}
 }
 
-func TestDoubtfulAnswerLosesTheStretch(t *testing.T) {
+func TestDoubtfulAnswerLosesTheStoreInterval(t *testing.T) {
 	const invalid, outOfTurn = "w0 has sent an invalid answer", "w0 has answered a wave out of turn"
 	for name, row := range map[string]struct {
 		answers []superstep.Answer

@@ -436,7 +436,7 @@ func (x *Session) completeCommand(c *api.Complete) (*record.Complete, error) {
 	cmd := &record.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: record.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
 		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes,
-		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes, Oversized: c.Oversized,
+		VotesToStop: c.VotesToStop, StoreInterval: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes, Oversized: c.Oversized,
 		Undraftable: c.Undraftable}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
@@ -574,16 +574,16 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 	}
 	a.HasCheckpoint, a.MayYield = s.HasCheckpoint(t.ID), apiconv.MayYield(t)
 	d := s.DraftOf(t)
-	a.GuestSlots, a.StretchSlots = uint32(d.GuestSlots), uint32(d.StretchSlots)
+	a.GuestSlots, a.StretchSlots = uint32(d.GuestSlots), uint32(d.StoreIntervalSlots)
 	if round, position, group := s.RoundOf(t); round > 0 {
 		a.Step = x.stepPlace(round, position, group)
-		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.Stretch, d.Count, d.Stores
+		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.StoreInterval, d.Count, d.Stores
 		a.Step.OpensSprint, a.Step.ReportsSprint = d.OpensFastPath, d.ReportsFastPath
 		if d.ReportsFastPath != 0 {
 			x.tellEnd(d, round)
 		}
 		a.Step.MayRepeat, a.Step.FallsBack, a.Step.HasDefaultInterval = d.Cell != nil, d.FallsBack, d.IsDefault
-		a.Step.SurvivesDrain = d.Stretch != 0
+		a.Step.SurvivesDrain = d.StoreInterval != 0
 		if len(d.Lent) > 0 {
 			a.Work = slices.Concat(d.Lent, a.Work)
 		}

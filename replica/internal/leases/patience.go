@@ -10,10 +10,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// The farm waits for an attempt of a silent worker until the silence is as long as the attempt had run
-// before it, up to the worker's limit. So the wait never costs more than a new attempt would. An
-// attempt that is younger than a lease ends with the lease. The stretch of a loop counts like an attempt
-// of each worker that has one of its drafts.
+// The farm waits for an attempt of a silent worker until the silence is as long as the attempt had
+// run before it, up to the worker's limit. So the wait never costs more than a new attempt would.
+// An attempt that is younger than a lease ends with the lease. The store interval of a loop counts
+// like an attempt of each worker that has one of its drafts.
 //
 // A new leader does not know when a worker fell silent. It knows the time of the last entry of the
 // leader before it, and assumes that the worker was alive then. While long attempts run, each leader
@@ -183,7 +183,7 @@ func (v *review) leaseEnded(w *record.Worker, lost *record.WorkerLost) {
 				awaited = append(awaited, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: t.ID, Number: t.Attempt}, Left: int64(left)})
 			}
 		}
-		awaited = append(awaited, v.awaitedStretches(w, x, k)...)
+		awaited = append(awaited, v.awaitedStoreIntervals(w, x, k)...)
 	}
 	if len(awaited) == 0 {
 		v.propose(k, lost)
@@ -237,12 +237,14 @@ func (v *review) timeLeft(w *record.Worker, x *Session, k *contact, t *record.Ta
 	return v.withinTimeout(t, wait-silence)
 }
 
-// shortSilence costs no loop its rounds. A stretch with the default interval is never old enough to earn that wait.
+// shortSilence costs no loop its rounds. A store interval with the default interval is never old
+// enough to earn that wait.
 const shortSilence = 10 * time.Second
 
-// awaitedStretches returns the waits for the stretches with drafts on a worker whose lease has ended. x can be nil.
-func (v *review) awaitedStretches(w *record.Worker, x *Session, k *contact) (list []record.AwaitedAttempt) {
-	began := v.s.StretchesOn(w)
+// awaitedStoreIntervals returns the waits for the store intervals with drafts on a worker whose
+// lease has ended. x can be nil.
+func (v *review) awaitedStoreIntervals(w *record.Worker, x *Session, k *contact) (list []record.AwaitedAttempt) {
+	began := v.s.StoreIntervalsOn(w)
 	for _, loop := range slices.Sorted(maps.Keys(began)) {
 		if wait, silence := v.earnedWait(w, x, k, began[loop], shortSilence); wait > silence {
 			list = append(list, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: loop}, Left: int64(wait - silence)})
@@ -284,7 +286,7 @@ func (v *review) stillSilent(w *record.Worker, x *Session) {
 		c.Cause = "it was silent for too long"
 		for _, a := range before {
 			left := time.Duration(a.Left) - waited
-			if isStretch := a.Number == 0; !isStretch {
+			if isStoreInterval := a.Number == 0; !isStoreInterval {
 				left = v.withinTimeout(v.s.Task(a.Task), left)
 			}
 			a.Left = int64(left)

@@ -292,7 +292,7 @@ func TestLossBetweenRegistrationAndSession(t *testing.T) {
 }
 
 // The loop is in its third round, whose part has only just been assigned.
-func TestWaitGrowsWithTheAgeOfAStretch(t *testing.T) {
+func TestWaitGrowsWithTheAgeOfAStoreInterval(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	for name, c := range map[string]struct {
 		patience, age, want time.Duration
@@ -311,7 +311,7 @@ func TestWaitGrowsWithTheAgeOfAStretch(t *testing.T) {
 			w.pass(took, true)
 			part := w.s.Head("c")
 			w.commit(&record.Complete{Task: part.ID, Attempt: part.Attempt, Worker: "w", Incarnation: 1, Epoch: part.Epoch,
-				BaseVersion: w.s.Namespace("c").Version, Status: record.Success, Stretch: w.s.DraftOf(part).Stretch})
+				BaseVersion: w.s.Namespace("c").Version, Status: record.Success, StoreInterval: w.s.DraftOf(part).StoreInterval})
 		}
 		began := w.now
 		for w.s.Worker("w") != nil && w.now.Sub(began) < time.Hour {

@@ -13,7 +13,7 @@ func TestFiguresOfLoops(t *testing.T) {
 	o.expect(`loops{state="running"} 1`, `loops{state="failed"} 0`)
 }
 
-func TestTasksOfALostStretchAreNotCancelled(t *testing.T) {
+func TestTasksOfALostStoreIntervalAreNotCancelled(t *testing.T) {
 	o := newObserved(t)
 	worker := *workerUp
 	worker.Has = []string{"level:10", "level:11", "level:9"}
@@ -40,7 +40,7 @@ func TestRoundsAndMessagesOfLoopsAreCountedOnBothWays(t *testing.T) {
 		task := o.state.Head("a")
 		d := o.state.DraftOf(task)
 		c := &record.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "n", Incarnation: 1, Status: record.Success,
-			Epoch: task.Epoch, BaseVersion: o.state.Namespace("a").Version, Stretch: d.Stretch, Draft: d.Count}
+			Epoch: task.Epoch, BaseVersion: o.state.Namespace("a").Version, StoreInterval: d.StoreInterval, Draft: d.Count}
 		for _, name := range receivers {
 			c.Submits = append(c.Submits, &record.Submit{ID: task.ID + "/1", Namespace: name, Kind: record.Run})
 		}

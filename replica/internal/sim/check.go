@@ -413,7 +413,7 @@ func (c *checker) checkStep(cmd record.Command, r record.Result, b priorState) {
 			c.followCommand(cmd, b)
 		}
 	case *record.Retry:
-		if ok && c.state.Task(x.ID) != nil { // a task that has failed in a stretch is only removed
+		if ok && c.state.Task(x.ID) != nil { // a task that has failed in a store interval is only removed
 			c.taskRetried(x.ID)
 		}
 	case *record.Return:
@@ -668,7 +668,7 @@ func (c *checker) addTask(k *expectedTask) {
 
 // followEffects updates the checker with the effects of a step.
 func (c *checker) followEffects(cmd record.Command, r record.Result, effects []record.Effect) {
-	c.findStretchedTasks(effects)
+	c.findIntervalTasks(effects)
 	c.checkRevoked(effects)
 	c.findStepTasks()
 	stale := false
@@ -827,7 +827,7 @@ func (c *checker) taskEnded(t *record.Task) {
 // followEnd updates the namespaces, the object and the step of a task that became final.
 func (c *checker) followEnd(k *expectedTask, t *record.Task) {
 	c.followCut(k, t)
-	if k.step.isStretched() { // see checkStretchedLoop
+	if k.step.hasStoreIntervals() { // see checkIntervalLoop
 		return
 	}
 	switch {

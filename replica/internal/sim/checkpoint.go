@@ -31,7 +31,7 @@ func (k *worker) useCheckpoints(x *execution) {
 		return
 	}
 	// A round with a checkpoint is followed by an ordinary one, so only few of that loop's calls save one.
-	if x.work.isOfStretchedLoop() && (k.w.plan.undisturbed || hashOf("rare "+x.Task)%30 > 0) {
+	if x.work.isOfIntervalLoop() && (k.w.plan.undisturbed || hashOf("rare "+x.Task)%30 > 0) {
 		return
 	}
 	seen, c := x.seen(), k.w.checker

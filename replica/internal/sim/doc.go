@@ -45,100 +45,100 @@
 // A checker applies the committed log to its own scheduler. It computes the expected results
 // from the commands and from the events on the workers:
 //
-//	durable   acknowledged tasks and final tasks exist
-//	once      a task ends once, and its result does not change; its changes and the tasks
-//	          that it submits take effect once if it succeeds, and otherwise not at all
-//	order     the tasks of a namespace take effect in the order of submission, except
-//	          for those that left the line to wait
-//	money     transfers between namespaces never change the total
-//	serial    a transaction with effects has read the state at its commit, and one without
-//	          has read the state of one entry during its attempt
-//	line      a transaction starts when no older task is in its lines, no task overtakes
-//	          it, and nothing else changes these namespaces while it runs, except for its series
-//	held      a paused queue stops no namespace through a place that its task has reserved after a conflict
-//	series    a worker gets a transaction in advance only behind one with the same namespaces,
-//	          and while no task waits for a change of these
-//	starve    a transaction that has a place in all of its namespaces has no conflict, and no
-//	          later task takes the worker that a large requirement would get first
-//	wake      a task is blocked exactly until one of its namespaces changes
-//	fence     farm accepts reports only from the current attempt, based on the committed
-//	          version of the namespace
-//	space     farm restores only versions that exist
-//	blame     a lost worker costs only those tasks an attempt that had started there or
-//	          that the leader knew as started; after several losses a task runs alone, and
-//	          after too many it is parked
-//	patience  farm waits for a long attempt of a silent worker about as long as it has run,
-//	          counting only time with a leader, and for no other attempt; a silent worker
-//	          receives no tasks, except for those of a stretch for which farm waits likewise
-//	kept      the lost attempt of a worker that returns continues if nothing has replaced it, and the
-//	          worker is never told to abandon it
-//	fault     a fault of a worker uses no retry, unless all suitable workers are unfit for the task
-//	second    a straggler has at most one further attempt, on a free slot of another worker that no task wants; the
-//	          first success ends the other attempt, and the failure or loss of one costs the task nothing
-//	stop      a worker that has received all instructions goes on with no attempt that is void or whose
-//	          task is being cancelled, and such a task does not return to the queue
-//	limit     attempts obey the limits of their queue and key, and none starts in a paused
-//	          queue
-//	unique    one task at a time holds a unique key, a duplicate names that task, and a timer passes its key on
-//	job       each result is folded once, and a job ends when all its tasks have ended
-//	slots     no worker has more attempts than its slots allow, and farm counts the busy
-//	          slots correctly; no call waits while its deployment has a free slot
-//	drain     a draining worker receives only tasks that continue its drafts, also after a restart; a stopped
-//	          one never returns
-//	labels    a worker has all labels and handlers that its tasks need, and workers with
-//	          handlers receive no cells
-//	snooze    postponing a task does not count as a failure
-//	retry     only a failed or cancelled task can be retried, and its counters restart at 0
-//	clock     log time never runs backwards and follows the entries
-//	delay     no task starts before its time, or before its backoff is over
-//	deadline  no task is unfinished or starts after its deadline
-//	after     a task starts when its dependencies permit it, and fails because of them only
-//	          if they can no longer permit it
-//	tick      a schedule submits one task for each time, and not too early
-//	version   each accepted call has run the present program of its deployment, and a method that it serves; the
-//	          patterns of a service switch together, and a wider pattern keeps its versions
-//	outside   a call that can use the network never starts on changes that have not committed
-//	timer     a replacement or a removal ends exactly the timers, replies and calls that it must, and no retry brings
-//	          back a named timer or a reply; a removal or a restore names the timers that it leaves
-//	reply     a reply is told how its request has ended; that request stays until then, and never runs again
-//	answer    the role call only calls methods, and no selection retries its calls; a failed call is parked unless
-//	          its error is the answer to a waiting caller or to a reply
-//	advice    no heard failure counts as unheard; the operator has a remedy for each text that advises a retry,
-//	          cancellation, removal or resumption
-//	caution   a failed task without a caution can be retried, and then runs neither twice, early, late nor in a removed
-//	          object; an ordinary message has none, and completes
-//	unseen    the status shows each unheard failure, and a failed named timer or reply for as long as its object
-//	          wants it; a removal or a restore names the open requests
-//	owner     a full farm refuses a large backlog, and stops no queue, handler or deployment without one
-//	release   while memory is free, the tasks that wait for it run again
-//	portion   the bytes that an entry writes and deletes stay within its portions
-//	halo      no message of a step runs in a member before its part, unless that has failed or its client has
-//	          given up; farm warns of exactly these members
-//	adopt     a step takes no task of another step, even if their IDs extend one another
-//	round     a round begins when all tasks of the last one have succeeded, unless the loop is stopped or
-//	          complete, or all members have voted; clients see the true progress
-//	unbroken  each namespace runs the tasks of a loop in the order of a run without faults
-//	stretch   a loop that stores only now and then commits only states that an unbroken loop could have, with the
-//	          same total of random transfers; no other task runs in a member between two stores; a planned
-//	          end costs no stretch. Two thirds of these loops use the fast path, and faults follow their batches
-//	finished  without a crash, no worker begins a round again that all members have finished, whichever planned
-//	          end meets whichever superstep; an urgent task waits only for the present round and a store
-//	effect    a timer, a request, or a task with a chosen ID or a unique key happens exactly once if its call
-//	          is stored, and otherwise never
-//	failure   a loop whose call has failed in round N shows round N-1, and repeats round N only for a retry
-//	growth    a loop keeps one succeeded task for each member, and no record of the others
-//	undo      an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards
-//	stage     each result in a pipeline is that of a plain loop, also a reused one; no input runs before its earlier jobs
-//	          permit it, or is skipped without a cause; a job keeps the products that a later one can still need; and when
-//	          the causes are gone, one retry of a stage finishes its pipeline
-//	replicas  all nodes, and a replay of the whole log, make the same decisions and have the
-//	          same hash at the same entry, whatever the batches, crashes and snapshots
-//	disk      a node starts again after a crash, and its log reaches back to its state
-//	live      when all faults are over, every task ends and the calendar time is correct
-//	chunks    the state keeps the chunks of large results as long as their tasks
-//	progress  only the current attempt saves a checkpoint; it stays until a newer one replaces it or the
-//	          task succeeds, and exactly those attempts load it that have read the same data
-//	panic     no code panics
+//	durable         acknowledged tasks and final tasks exist
+//	once            a task ends once, and its result does not change; its changes and the tasks
+//	                that it submits take effect once if it succeeds, and otherwise not at all
+//	order           the tasks of a namespace take effect in the order of submission, except
+//	                for those that left the line to wait
+//	money           transfers between namespaces never change the total
+//	serial          a transaction with effects has read the state at its commit, and one without
+//	                has read the state of one entry during its attempt
+//	line            a transaction starts when no older task is in its lines, no task overtakes
+//	                it, and nothing else changes these namespaces while it runs, except for its series
+//	held            a paused queue stops no namespace through a place that its task has reserved after a conflict
+//	series          a worker gets a transaction in advance only behind one with the same namespaces,
+//	                and while no task waits for a change of these
+//	starve          a transaction that has a place in all of its namespaces has no conflict, and no
+//	                later task takes the worker that a large requirement would get first
+//	wake            a task is blocked exactly until one of its namespaces changes
+//	fence           farm accepts reports only from the current attempt, based on the committed
+//	                version of the namespace
+//	space           farm restores only versions that exist
+//	blame           a lost worker costs only those tasks an attempt that had started there or
+//	                that the leader knew as started; after several losses a task runs alone, and
+//	                after too many it is parked
+//	patience        farm waits for a long attempt of a silent worker about as long as it has run,
+//	                counting only time with a leader, and for no other attempt; a silent worker
+//	                receives no tasks, except for those of a store interval for which farm waits likewise
+//	kept            the lost attempt of a worker that returns continues if nothing has replaced it, and the
+//	                worker is never told to abandon it
+//	fault           a fault of a worker uses no retry, unless all suitable workers are unfit for the task
+//	second          a straggler has at most one further attempt, on a free slot of another worker that no task wants; the
+//	                first success ends the other attempt, and the failure or loss of one costs the task nothing
+//	stop            a worker that has received all instructions goes on with no attempt that is void or whose
+//	                task is being cancelled, and such a task does not return to the queue
+//	limit           attempts obey the limits of their queue and key, and none starts in a paused
+//	                queue
+//	unique          one task at a time holds a unique key, a duplicate names that task, and a timer passes its key on
+//	job             each result is folded once, and a job ends when all its tasks have ended
+//	slots           no worker has more attempts than its slots allow, and farm counts the busy
+//	                slots correctly; no call waits while its deployment has a free slot
+//	drain           a draining worker receives only tasks that continue its drafts, also after a restart; a stopped
+//	                one never returns
+//	labels          a worker has all labels and handlers that its tasks need, and workers with
+//	                handlers receive no cells
+//	snooze          postponing a task does not count as a failure
+//	retry           only a failed or cancelled task can be retried, and its counters restart at 0
+//	clock           log time never runs backwards and follows the entries
+//	delay           no task starts before its time, or before its backoff is over
+//	deadline        no task is unfinished or starts after its deadline
+//	after           a task starts when its dependencies permit it, and fails because of them only
+//	                if they can no longer permit it
+//	tick            a schedule submits one task for each time, and not too early
+//	version         each accepted call has run the present program of its deployment, and a method that it serves; the
+//	                patterns of a service switch together, and a wider pattern keeps its versions
+//	outside         a call that can use the network never starts on changes that have not committed
+//	timer           a replacement or a removal ends exactly the timers, replies and calls that it must, and no retry brings
+//	                back a named timer or a reply; a removal or a restore names the timers that it leaves
+//	reply           a reply is told how its request has ended; that request stays until then, and never runs again
+//	answer          the role call only calls methods, and no selection retries its calls; a failed call is parked unless
+//	                its error is the answer to a waiting caller or to a reply
+//	advice          no heard failure counts as unheard; the operator has a remedy for each text that advises a retry,
+//	                cancellation, removal or resumption
+//	caution         a failed task without a caution can be retried, and then runs neither twice, early, late nor in a removed
+//	                object; an ordinary message has none, and completes
+//	unseen          the status shows each unheard failure, and a failed named timer or reply for as long as its object
+//	                wants it; a removal or a restore names the open requests
+//	owner           a full farm refuses a large backlog, and stops no queue, handler or deployment without one
+//	release         while memory is free, the tasks that wait for it run again
+//	portion         the bytes that an entry writes and deletes stay within its portions
+//	halo            no message of a step runs in a member before its part, unless that has failed or its client has
+//	                given up; farm warns of exactly these members
+//	adopt           a step takes no task of another step, even if their IDs extend one another
+//	round           a round begins when all tasks of the last one have succeeded, unless the loop is stopped or
+//	                complete, or all members have voted; clients see the true progress
+//	unbroken        each namespace runs the tasks of a loop in the order of a run without faults
+//	store interval  a loop that stores only now and then commits only states that an unbroken loop could have, with the
+//	                same total of random transfers; no other task runs in a member between two stores; a planned
+//	                end costs no store interval. Two thirds of these loops use the fast path, and faults follow their batches
+//	finished        without a crash, no worker begins a round again that all members have finished, whichever planned
+//	                end meets whichever superstep; an urgent task waits only for the present round and a store
+//	effect          a timer, a request, or a task with a chosen ID or a unique key happens exactly once if its call
+//	                is stored, and otherwise never
+//	failure         a loop whose call has failed in round N shows round N-1, and repeats round N only for a retry
+//	growth          a loop keeps one succeeded task for each member, and no record of the others
+//	undo            an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards
+//	stage           each result in a pipeline is that of a plain loop, also a reused one; no input runs before its earlier jobs
+//	                permit it, or is skipped without a cause; a job keeps the products that a later one can still need; and when
+//	                the causes are gone, one retry of a stage finishes its pipeline
+//	replicas        all nodes, and a replay of the whole log, make the same decisions and have the
+//	                same hash at the same entry, whatever the batches, crashes and snapshots
+//	disk            a node starts again after a crash, and its log reaches back to its state
+//	live            when all faults are over, every task ends and the calendar time is correct
+//	chunks          the state keeps the chunks of large results as long as their tasks
+//	progress        only the current attempt saves a checkpoint; it stays until a newer one replaces it or the
+//	                task succeeds, and exactly those attempts load it that have read the same data
+//	panic           no code panics
 //
 // The checks cover promises and no policy: they do not predict whose turn it is, or which worker farm
 // prefers or avoids. The transcripts of package scheduler show those choices. Package mutations proves

@@ -15,8 +15,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// In a plan with effects, the loop of stretches.go calls methods that do what no drop of a stretch could
-// take back: they set timers, send requests, choose IDs and unique keys, and remove their objects.
+// In a plan with effects, the loop of intervals.go calls methods that do what no drop of a store
+// interval could take back: they set timers, send requests, choose IDs and unique keys, and remove
+// their objects.
 //
 // The effects are random, so a repeated round has other ones. Each has a random number, which its call adds
 // to the variable sentKey, and its task to gotKey. So the committed variables show whether an effect
@@ -33,16 +34,17 @@ const (
 	gotKey         = "got"
 	effectReceiver = "w"
 	callsPerEffect = 60
-	awaitedEvery   = 3 // replaces callsPerEffect in a stretch while an event waits for an effect
+	awaitedEvery   = 3 // replaces callsPerEffect in a store interval while an event waits for an effect
 	plateProgram   = "plate program"
 	// chosenPrefix begins the IDs that the calls choose.
-	chosenPrefix = stretchedID + "-"
+	chosenPrefix = intervalLoopID + "-"
 	// atEffect is the moment at which a call with an effect ends.
 	atEffect = "effect"
 )
 
 // selfCancelRound has a removal that cancels a message of the same superstep, which its member has
-// sent to itself. No stretch can withhold that, so the loop repeats the round as an ordinary one.
+// sent to itself. No store interval can withhold that, so the loop repeats the round as an ordinary
+// one.
 const selfCancelRound = 20
 
 // removalMark follows a deed in deedsIn whose call removes its member.
@@ -117,7 +119,7 @@ func (x *execution) addEffect(r *api.Complete) (sent string) {
 	w, place := x.worker.w, x.Place()
 	luck := hashOf(fmt.Sprint("effect ", x.Task, x.Number, w.now))
 	isAwaited := slices.ContainsFunc(w.waiting, func(e *Event) bool { return e.waitsFor(atEffect, place.Round) })
-	isFrequent := isAwaited && x.InStretch()
+	isFrequent := isAwaited && x.InStoreInterval()
 	isDue := luck>>4%callsPerEffect == 0 || (isFrequent && luck>>4%awaitedEvery == 0)
 	isErased := w.plan.removingDeed(place.Round, place.Position, len(place.Group)) != "" // its sentKey might never commit
 	if !w.plan.effects || place.Position < 0 || !isDue || isErased {
@@ -171,12 +173,12 @@ func (c *checker) followStoredEffects(items map[string]string) {
 // checkEffects checks at the end of a history that each stored effect has happened once.
 func (c *checker) checkEffects() {
 	happened := map[string]int{}
-	for _, name := range letters(stretchedGroup + effectReceiver) {
+	for _, name := range letters(intervalLoopGroup + effectReceiver) {
 		for number := range strings.FieldsSeq(namespaceItems(c.state, name)[gotKey]) {
 			happened[number]++
 		}
 	}
-	isGivenUp := slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool { return x.isStretched() && x.isGivenUp() })
+	isGivenUp := slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool { return x.hasStoreIntervals() && x.isGivenUp() })
 	for _, number := range slices.Sorted(maps.Keys(c.storedEffects)) {
 		if count := happened[number]; count > 1 || (count == 0 && !isGivenUp) {
 			c.w.fail("effect", "the stored effect %s has happened %d times", number, count)

@@ -10,7 +10,8 @@ import (
 	"farm/replica/internal/sim"
 )
 
-// endingLoop is the beginning of each transcript. Its first stretch lasts from round 2 to round 9.
+// endingLoop is the beginning of each transcript. Its first store interval lasts from round 2 to
+// round 9.
 const endingLoop = `
 steps
 undisturbed
@@ -39,7 +40,7 @@ var plannedEnds = []struct {
 		0s submit id=t3 job=j op=long n=15 priority=5 when=$
 		0s submit id=t4 job=j op=long n=15 priority=5 when=$` + evictions},
 	{name: "hiccup", events: `0s pause who=w2 for=2s when=$`},
-	// The farm waits for a silent worker only as long as the stretch has run.
+	// The farm waits for a silent worker only as long as the store interval has run.
 	{name: "short silence", moments: lateMoments, events: `
 		task 500ms
 		0s open-job id=j

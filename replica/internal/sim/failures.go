@@ -8,7 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file lets a call of the loop in stretches.go fail, and checks what the loop then shows and repeats.
+// This file lets a call of the loop in intervals.go fail, and checks what the loop then shows and
+// repeats.
 
 // doFail lets the next call that ends in a member fail N times, and for good if Op is opPermanent. The
 // loop has one retry.
@@ -21,8 +22,8 @@ type plannedFailure struct {
 	round int
 	count int // failures so far
 
-	isInStretch bool // the last failure has dropped a stretch
-	isFinal     bool // no retry is left, and nobody has resumed the loop
+	isInStoreInterval bool // the last failure has dropped a store interval
+	isFinal           bool // no retry is left, and nobody has resumed the loop
 }
 
 // callName names a call, and is the same if its round runs again.
@@ -37,9 +38,9 @@ func (x *execution) failAsPlanned(r *api.Complete) bool {
 	if f.call != "" && f.call != x.callName() {
 		return false
 	}
-	f.call, f.round, f.isInStretch = x.callName(), x.Place().Round, x.InStretch()
+	f.call, f.round, f.isInStoreInterval = x.callName(), x.Place().Round, x.InStoreInterval()
 	f.count++
-	f.isFinal = f.event.Op == opPermanent || f.count > int(partCommand(stretchedID).Retries)
+	f.isFinal = f.event.Op == opPermanent || f.count > int(partCommand(intervalLoopID).Retries)
 	r.Ending = api.Ending_FAILURE
 	if f.event.Op == opPermanent {
 		r.Ending = api.Ending_PERMANENT
@@ -50,7 +51,7 @@ func (x *execution) failAsPlanned(r *api.Complete) bool {
 // checkFailedRound checks a call that begins for the second time.
 func (w *world) checkFailedRound(x *execution) {
 	f := &w.failure
-	mayEndRound := !f.isInStretch && x.callName() != f.call // an ordinary round goes on as far as it can
+	mayEndRound := !f.isInStoreInterval && x.callName() != f.call // an ordinary round goes on as far as it can
 	if f.isFinal && x.Place().Round >= f.round && !mayEndRound {
 		w.fail("failure", "the call %s runs again, although the call %s has failed and has no retry left", x.callName(), f.call)
 	}
@@ -69,6 +70,6 @@ func (c *checker) checkFailedLoop(x *expectedStep, got *record.StepInfo) {
 	case int(got.Done) != f.round-1:
 		c.w.fail("failure", "the call %s has failed the loop, which shows round %d", f.call, got.Done)
 	default:
-		c.compareWithUnbroken(x, got.Done, f.isInStretch)
+		c.compareWithUnbroken(x, got.Done, f.isInStoreInterval)
 	}
 }

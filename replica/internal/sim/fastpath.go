@@ -10,7 +10,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file lets the loop of stretches.go use the fast path. The streams carry the batches and
+// This file lets the loop of intervals.go use the fast path. The streams carry the batches and
 // answers, and any of them can be followed at once by a fault. The checks of that loop need not
 // know about the fast path.
 
@@ -24,8 +24,8 @@ const (
 	handOverTime = 3 * time.Second
 )
 
-// preventFastPaths gives the queue of the loop a limit in a third of the plans, so that their
-// stretches stay in the log. No plan reaches that limit.
+// preventFastPaths gives the queue of the loop a limit in a third of the plans, so that their store
+// intervals stay in the log. No plan reaches that limit.
 func (d *planner) preventFastPaths() {
 	if d.plan.Seed%3 == 1 {
 		d.add(Event{Do: doQueue, ID: record.DefaultQueue, Op: opLimit, N: 1000})

@@ -14,10 +14,10 @@ import (
 // one that has begun before the leader has heard of the task.
 const urgentRounds = 2
 
-// finishedRounds follows the loop of stretches.go on all workers.
+// finishedRounds follows the loop of intervals.go on all workers.
 type finishedRounds struct {
 	count    int
-	byMember [len(stretchedGroup)]int // complete rounds in the newest variables
+	byMember [len(intervalLoopGroup)]int // complete rounds in the newest variables
 
 	begun     map[string]bool // see execution.callName
 	mayRepeat bool            // see selfCancelRound
@@ -42,7 +42,7 @@ func (w *world) checkRepetition(x *execution) {
 	isFinished := x.work.op == opTurn && round <= f.count && w.failure.count == 0
 	if isFinished || !slices.ContainsFunc(w.plan.Events, Event.disturbsLoop) {
 		w.fail("finished", "the call %s runs again, although the loop had finished %d rounds, and nothing has crashed; the last loss is %q",
-			x.callName(), f.count, w.checker.state.StepInfo(stretchedID, nil).LastLoss)
+			x.callName(), f.count, w.checker.state.StepInfo(intervalLoopID, nil).LastLoss)
 	}
 }
 

@@ -48,13 +48,13 @@ func (d *planner) addPlannedEnds() {
 	}
 }
 
-// isUnplanned reports whether an event can cost a loop its stretch.
+// isUnplanned reports whether an event can cost a loop its store interval.
 func isUnplanned(e Event) bool {
 	isFault := slices.Contains(faults, e.Do) && e.Do != doDrain && e.Do != doDepose
 	return isFault || e.Op == opDie
 }
 
-// hasOnlyPlannedEnds reports whether workers leave, and nothing else may cost a stretch.
+// hasOnlyPlannedEnds reports whether workers leave, and nothing else may cost a store interval.
 func (p *Plan) hasOnlyPlannedEnds() bool {
 	leaves := func(e Event) bool { return e.Do == doLeave }
 	return p.undisturbed || (slices.ContainsFunc(p.Events, leaves) && !slices.ContainsFunc(p.Events, isUnplanned))

@@ -20,7 +20,7 @@ type expectedLoop struct {
 	round   int               // the newest that has begun
 	seen    int               // round of the newest part; checkLoop lets round follow it
 	left    map[string][]work // of that round by namespace, without empty lists
-	losses  int               // of stretches
+	losses  int               // of store intervals
 	agreed  bool              // all members vote to stop in that round
 
 	unbroken map[int][][]string // by stored rounds and position: the results of Plan.unbrokenMember
@@ -37,7 +37,7 @@ func (c *checker) hasUnfinishedLoop(namespace string) bool {
 		if x.loop == nil || x.isGivenUp() {
 			return false
 		}
-		isUnfinished := x.isStretched() || !x.loop.isComplete()
+		isUnfinished := x.hasStoreIntervals() || !x.loop.isComplete()
 		return isUnfinished && slices.Contains(x.group, namespace)
 	})
 }
@@ -51,7 +51,7 @@ func (c *checker) followCut(k *expectedTask, t *record.Task) {
 	switch got := c.state.StepInfo(x.id, nil); {
 	case !t.IsDropped():
 		k.givenUp = k.givenUp || (got != nil && got.Failures > 0)
-	case x.isStretched():
+	case x.hasStoreIntervals():
 	case len(l.left) == 0: // a further part of the dropped round
 		k.givenUp, k.isDropped = true, true
 	default:
@@ -120,7 +120,7 @@ func (c *checker) checkRemains() {
 	// a message that a removal has cancelled.
 	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
 		k := c.tasks[id]
-		isReleased := k.work.op == opEffect || (k.step.isStretched() && k.final == record.Cancelled)
+		isReleased := k.work.op == opEffect || (k.step.hasStoreIntervals() && k.final == record.Cancelled)
 		return !isReleased && (k.step != nil || !k.isFromOutside)
 	})
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {

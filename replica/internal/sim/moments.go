@@ -11,7 +11,7 @@ import (
 )
 
 // A superstep lasts a few milliseconds, so events at random times rarely meet a particular one. An
-// event can therefore wait for a moment of the loop in stretches.go. For example, this worker gets
+// event can therefore wait for a moment of the loop in intervals.go. For example, this worker gets
 // SIGTERM one second after any worker has begun a message of round 8, or of a later round, on the
 // fast path:
 //
@@ -26,7 +26,7 @@ const (
 
 // superstepNames has the moments at which a worker begins a call. Such a name fits each kind of
 // round. With the prefix "sprinted-" it fits only a fast-path run, and with "drafted-" only a task
-// in a stretch.
+// in a store interval.
 var superstepNames = map[string]string{opTurn: "part", opPay: "message", opGreet: "message", opThank: "answer"}
 
 // followAssignment reaches the moment of a task that runs no code.
@@ -47,7 +47,7 @@ func (w *world) followCall(a *attempts.Attempt, op string) {
 	w.reach(name, round)
 	if a.OnFastPath {
 		w.reach("sprinted-"+name, round)
-	} else if a.InStretch() {
+	} else if a.InStoreInterval() {
 		w.reach("drafted-"+name, round)
 	}
 }

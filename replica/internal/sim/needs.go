@@ -214,7 +214,7 @@ func (c *checker) taskRetried(id string) {
 	}
 	c.w.stats.Retried++
 	last := k.highest
-	if k.step.isStretched() { // a task that replaces a failed one of a dropped stretch continues its count
+	if k.step.hasStoreIntervals() { // a task that replaces a failed one of a dropped store interval continues its count
 		last = max(last, 1)
 	}
 	// A task that needs no worker may have failed again in the same step.

@@ -135,7 +135,7 @@ func (n *node) checkWaits(c *record.WorkerLost, awaited []record.AwaitedAttempt)
 	} else if limit == 0 {
 		limit = 5 * time.Minute
 	}
-	n.checkWaitForStretch(w, awaited, limit)
+	n.checkWaitForStoreInterval(w, awaited, limit)
 	k := n.w.worker(c.Worker)
 	for _, t := range s.Assigned(c.Worker) {
 		id := attemptID{c.Worker, c.Incarnation, t.ID, t.Attempt}
@@ -155,13 +155,14 @@ func (n *node) checkWaits(c *record.WorkerLost, awaited []record.AwaitedAttempt)
 	}
 }
 
-// checkWaitForStretch checks that the leader waits no longer for a stretch than it has run.
-func (n *node) checkWaitForStretch(w *record.Worker, awaited []record.AwaitedAttempt, limit time.Duration) {
-	i := slices.IndexFunc(awaited, func(a record.AwaitedAttempt) bool { return a.Task == stretchedID })
+// checkWaitForStoreInterval checks that the leader waits no longer for a store interval than it has
+// run.
+func (n *node) checkWaitForStoreInterval(w *record.Worker, awaited []record.AwaitedAttempt, limit time.Duration) {
+	i := slices.IndexFunc(awaited, func(a record.AwaitedAttempt) bool { return a.Task == intervalLoopID })
 	if i < 0 || w.Silent() {
 		return
 	}
-	age := time.Duration(n.logTime() - n.w.checker.state.StepInfo(stretchedID, nil).StoredAt)
+	age := time.Duration(n.logTime() - n.w.checker.state.StepInfo(intervalLoopID, nil).StoredAt)
 	if left := time.Duration(awaited[i].Left); left > min(age, limit) {
 		n.w.fail("patience", "farm waits %v on %s for a stretch that is at most %v old", left, w.ID, age)
 	}
@@ -195,8 +196,8 @@ func (c *checker) followSilence(x *record.WorkerSilent, b priorState) {
 	left := map[string]time.Duration{}
 	if w := c.state.Worker(x.Worker); w != nil {
 		for _, a := range c.state.Awaited(w) {
-			if a.Task == stretchedID {
-				left[stretchedID] = time.Duration(a.Left)
+			if a.Task == intervalLoopID {
+				left[intervalLoopID] = time.Duration(a.Left)
 			}
 		}
 	}
@@ -204,8 +205,8 @@ func (c *checker) followSilence(x *record.WorkerSilent, b priorState) {
 		t := c.state.Task(a.task)
 		i := slices.IndexFunc(x.Awaited, func(o record.AwaitedAttempt) bool { return o.Task == a.task && o.Number == a.number })
 		kept := t.LiveAttempt(a.number) != nil
-		switch _, awaitsStretch := left[stretchedID]; {
-		case kept && awaitsStretch && c.isInStretch(t):
+		switch _, awaitsStoreInterval := left[intervalLoopID]; {
+		case kept && awaitsStoreInterval && c.isInStoreInterval(t):
 		case kept && (i < 0 || t.Losses != b.losses[a.task]):
 			c.w.fail("patience", "the silent worker %s keeps task %s with %d losses; the leader waits for %v", x.Worker, t.ID, t.Losses, x.Awaited)
 		case kept:
@@ -262,8 +263,8 @@ func (c *checker) checkPatience() {
 			}
 			left, awaited := silence.left[t.ID]
 			mayFollow := false
-			if ofStretch, awaitsStretch := silence.left[stretchedID]; awaitsStretch && c.isInStretch(t) {
-				left, awaited, mayFollow = ofStretch, true, true
+			if ofStoreInterval, awaitsStoreInterval := silence.left[intervalLoopID]; awaitsStoreInterval && c.isInStoreInterval(t) {
+				left, awaited, mayFollow = ofStoreInterval, true, true
 			}
 			repeated := time.Duration(c.w.stats.Leaders-silence.leaders) * (unsavedWait + leaseTime)
 			onlyFollows := e.follower[id] && !mayFollow
@@ -286,4 +287,6 @@ func (c *checker) follows(t *record.Task) bool {
 	return t.Home() != "" && c.state.Head(t.Namespace) != t
 }
 
-func (c *checker) isInStretch(t *record.Task) bool { return c.state.DraftOf(t).Stretch != 0 }
+func (c *checker) isInStoreInterval(t *record.Task) bool {
+	return c.state.DraftOf(t).StoreInterval != 0
+}

@@ -28,7 +28,7 @@ type Plan struct {
 	steps   bool // clients run steps and loops
 	// pipelines means that all work belongs to the stages of pipelines. The model of pipelinecheck.go replaces that of tasks.
 	pipelines bool
-	// In an undisturbed plan, only the events disturb the loop of stretches.go, and no crash comes
+	// In an undisturbed plan, only the events disturb the loop of intervals.go, and no crash comes
 	// before a doFail. Each moment for which an event waits must come.
 	undisturbed bool
 	unflagged   bool // that loop has no interval of its own

@@ -158,7 +158,7 @@ func (f *expectedQueues) set(c *record.SetQueue) {
 
 // checkLimits checks the limits after an assignment.
 func (c *checker) checkLimits(k *expectedTask) {
-	if k.step.isStretched() && c.runsNoCode(k.id) {
+	if k.step.hasStoreIntervals() && c.runsNoCode(k.id) {
 		return
 	}
 	q := c.queues.of(k.queue)

@@ -117,7 +117,7 @@ func (c *checker) checkReturn(x *record.WorkerUp, r record.Result) {
 	}
 	for _, task := range slices.Sorted(maps.Keys(c.returns.lost)) {
 		id, t := c.returns.lost[task].id, c.state.Task(task)
-		if t == nil { // its loop has dropped the stretch
+		if t == nil { // its loop has dropped the store interval
 			continue
 		}
 		if id.worker != x.Worker || id.incarnation != x.Incarnation || t.State == record.Running && t.Attempt == id.number {

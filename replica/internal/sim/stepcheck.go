@@ -56,7 +56,7 @@ func (x *expectedStep) unfinished() []*expectedTask {
 
 func (x *expectedStep) failures() []*expectedTask {
 	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool {
-		isDismissed := x.isStretched() && k.final == record.Cancelled && !k.givenUp // by the removal of its member
+		isDismissed := x.hasStoreIntervals() && k.final == record.Cancelled && !k.givenUp // by the removal of its member
 		return !k.endedBadly() || isDismissed || k.isDropped
 	})
 }
@@ -110,7 +110,7 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 	}
 	x.undone = false
 	x.openings++
-	if x.isStretched() && cmd.Resume {
+	if x.hasStoreIntervals() && cmd.Resume {
 		c.w.failure.isFinal = false
 	}
 	x.resumed = x.resumed || cmd.Resume
@@ -174,7 +174,7 @@ func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 
 // addStepMessages is addChildren for a task of a step.
 func (c *checker) addStepMessages(k *expectedTask) {
-	if k.step.isStretched() { // see findStretchedTasks
+	if k.step.hasStoreIntervals() { // see findIntervalTasks
 		return
 	}
 	for _, m := range k.work.messagesIn(k.step.group, k.id) {
@@ -194,7 +194,7 @@ func (c *checker) findStepTasks() {
 		for _, k := range x.failures() {
 			c.followResumption(k)
 		}
-		if x.loop != nil && !x.isGivenUp() && !x.isStretched() {
+		if x.loop != nil && !x.isGivenUp() && !x.hasStoreIntervals() {
 			c.findParts(x)
 		}
 	}
@@ -282,8 +282,8 @@ func (c *checker) checkSteps() {
 	for _, x := range c.allSteps {
 		x.tasks = slices.DeleteFunc(x.tasks, c.forgetIfRemoved)
 		switch {
-		case x.isStretched():
-			c.checkStretchedLoop(x)
+		case x.hasStoreIntervals():
+			c.checkIntervalLoop(x)
 		case x.isGivenUp():
 			if left := slices.Concat(x.unfinished(), x.failures()); len(left) > 0 && !c.hasPendingChanges() {
 				c.w.fail("undo", "task %s can still run, although step %s was undone or removed", left[0].id, x.id)
@@ -300,7 +300,7 @@ func (c *checker) forgetIfRemoved(k *expectedTask) bool {
 		return false
 	}
 	switch x := k.step; {
-	case x.loop != nil && k.final == record.Succeeded, x.isStretched(), k.isDropped:
+	case x.loop != nil && k.final == record.Succeeded, x.hasStoreIntervals(), k.isDropped:
 		c.spent = append(c.spent, k.id)
 	case !x.isGivenUp() || k.final == record.Succeeded:
 		c.w.fail("durable", "the %s task %s of step %s does not exist", k.final, k.id, x.id)

@@ -66,7 +66,7 @@ func drawSteps(seed uint64) *Plan {
 	d.addLoopInFullFarm()
 	if seed%2 == 0 {
 		d.plan.unflagged, d.plan.effects = d.below(2) == 0, d.below(2) == 0
-		d.addStretchedLoop()
+		d.addIntervalLoop()
 		d.addCrashesAroundEffects()
 		d.preventFastPaths()
 		d.addPlannedEnds()
@@ -182,10 +182,10 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 	if rounds > 0 || resume {
 		c.Task = partCommand(id)
 	}
-	if id != stretchedID && rounds > 0 { // any stated limit keeps the rounds ordinary, and this is the usual one
+	if id != intervalLoopID && rounds > 0 { // any stated limit keeps the rounds ordinary, and this is the usual one
 		c.Task.Options = &record.TaskOptions{FailAfterLosses: record.MaxLosses + 1}
 	}
-	if id == stretchedID && rounds > 0 {
+	if id == intervalLoopID && rounds > 0 {
 		c.Task.Body, c.StoreEvery = mustMarshal(&api.Work{Source: string(work{op: opTurn}.body())}), int64(w.plan.storeEvery())
 		if w.plan.effects {
 			part := methodPart()
@@ -229,7 +229,7 @@ func (c *checker) completeSteps() {
 				c.w.send(&record.ChangeStep{ID: x.id, Change: record.SealStep})
 			}
 		case c.w.plan.undisturbed && c.state.StepInfo(x.id, nil).State == record.Running: // see checkFailedLoop
-		case len(x.failures()) > 0, x.isStretched() && c.hasLostOwner():
+		case len(x.failures()) > 0, x.hasStoreIntervals() && c.hasLostOwner():
 			c.w.repeatLoop(x, true)
 		case x.loop.stopped && !x.loop.isComplete():
 			c.w.repeatLoop(x, false)
@@ -237,9 +237,9 @@ func (c *checker) completeSteps() {
 	}
 }
 
-// hasLostOwner reports whether the loop of stretches.go has failed because its token was removed.
+// hasLostOwner reports whether the loop of intervals.go has failed because its token was removed.
 func (c *checker) hasLostOwner() bool {
-	x := c.state.StepInfo(stretchedID, nil)
+	x := c.state.StepInfo(intervalLoopID, nil)
 	return x.State == record.Failed && strings.Contains(x.Refusal, ownerID())
 }
 

@@ -347,7 +347,7 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	if x.work.shares() {
 		x.view = k.viewOf(x)
 	}
-	if x.work.isOfStretchedLoop() {
+	if x.work.isOfIntervalLoop() {
 		k.w.checkRepetition(x)
 		k.w.followCall(a, x.work.op)
 	} else if t := k.w.checker.state.Task(a.Task); t != nil && t.Priority > 0 {
@@ -435,8 +435,8 @@ func (k *worker) report(x *execution) attempts.Report {
 		x.reportShared(&report)
 	case op == opEffect:
 		x.runEffect(&report)
-	case x.work.isOfStretchedLoop():
-		k.runInStretchedLoop(x, &report)
+	case x.work.isOfIntervalLoop():
+		k.runInIntervalLoop(x, &report)
 	case x.work.isOfStep():
 		k.runInStep(x, &report)
 	case in.Kind != "":

@@ -76,7 +76,7 @@ type EventCounts struct {
 	repaired  int // failed tasks that a resumption has run again
 	restored  int // members in which a step was undone
 	stores    int // that have committed several rounds
-	dropped   int // lost stretches
+	dropped   int // lost store intervals
 	tight     int // rounds that were stored because a worker lacked memory
 	fastPaths int // that have returned to the log
 	unheard   int // those that have ended without all answers

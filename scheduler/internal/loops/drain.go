@@ -49,7 +49,7 @@ func (x *Step) EndsTooSoon(w *record.Worker, at record.Moment) bool {
 
 // timeToStore returns a cautious estimate of the time for another round and a store.
 func (x *Step) timeToStore() int64 {
-	return record.PaceFactor * (x.Stretch.Pace.Round + x.Stretch.Pace.Store)
+	return record.PaceFactor * (x.StoreInterval.Pace.Round + x.StoreInterval.Pace.Store)
 }
 
 // outlastsDrain reports whether a round of the given duration needs a store, because the stop of a
@@ -64,7 +64,7 @@ func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
 // JudgeRound asks for a store if a drafted round has taken too long for a drain. The next round
 // stays in the log, because the state learns too late of the rounds of a fast-path run.
 func (d *DraftHolders) JudgeRound(x *Step, took int64, level uint64) {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	isTooSlow := func(w *record.Worker) bool { return x.outlastsDrain(w, took) }
 	if level >= since.RequestedStores && d.hasHolder(x, isTooSlow) {
 		h.Want(record.BySlowRound)
@@ -72,7 +72,8 @@ func (d *DraftHolders) JudgeRound(x *Step, took int64, level uint64) {
 	}
 }
 
-// MayGetEndingWorker reports whether the first round of a stretch could take a member to a worker that ends too soon.
+// MayGetEndingWorker reports whether the first round of a store interval could take a member to a
+// worker that ends too soon.
 func (x *Step) MayGetEndingWorker(workers []*record.Worker, at record.Moment) bool {
 	isRisky := func(w *record.Worker) bool {
 		return !w.Drain && x.EndsTooSoon(w, at) && w.Place.Meets(x.Task.Options.Needs)
@@ -82,8 +83,8 @@ func (x *Step) MayGetEndingWorker(workers []*record.Worker, at record.Moment) bo
 
 // RoundUntil returns the log time until which a worker should live that starts a task of a loop, or 0.
 func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
-	if x := l.Of(t); x != nil && x.Stretch.Pace.Round > 0 {
-		return now + x.Stretch.Pace.Round
+	if x := l.Of(t); x != nil && x.StoreInterval.Pace.Round > 0 {
+		return now + x.StoreInterval.Pace.Round
 	}
 	return 0
 }
@@ -117,7 +118,7 @@ func (d *DraftHolders) isBound(t *record.Task, level uint64) bool {
 	}
 	w := d.Of(t.Namespace)
 	if w != nil && w.Silent() {
-		return WaitForStretch(w, d.Steps.Of(t)) != nil
+		return WaitForStoreInterval(w, d.Steps.Of(t)) != nil
 	}
 	return w != nil && (w.Drain || d.PassesFullDisks(level) || d.PassesQueue(t, level))
 }
@@ -164,10 +165,10 @@ func (d *DraftHolders) TakeBound(level uint64) []*record.Task {
 	return slices.Compact(list)
 }
 
-// firstTasks returns the first task in the line of each member of an open stretch.
+// firstTasks returns the first task in the line of each member of an open store interval.
 func (d *DraftHolders) firstTasks() (list []*record.Task) {
 	for _, x := range d.Steps.Loops {
-		for position := range x.Stretch.Drafts {
+		for position := range x.StoreInterval.Drafts {
 			if t := d.Namespaces.Head(x.Group[position]); t != nil {
 				list = append(list, t)
 			}
@@ -178,7 +179,7 @@ func (d *DraftHolders) firstTasks() (list []*record.Task) {
 
 // DraftsOn returns the number of drafts that a loop would lose with a worker. With nil, it counts those whose worker is gone.
 func (d *DraftHolders) DraftsOn(x *Step, w *record.Worker) (count int) {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	if !h.CanBeLost() {
 		return 0
 	}
@@ -214,7 +215,7 @@ func (d *DraftHolders) IsHeldByPause(x *Step, level uint64) bool {
 	return level < since.RequestedStores || slices.ContainsFunc(x.Group, isQueued)
 }
 
-// FollowReturn gives up the stretches whose tasks a draining worker returns, because its time
+// FollowReturn gives up the store intervals whose tasks a draining worker returns, because its time
 // is over. It would only return them again. A worker that lacks a namespace reports its own cause.
 func (d *DraftHolders) FollowReturn(c *record.Return, at record.Moment) {
 	w := d.Workers.Draining(c.Worker, c.Incarnation)
@@ -228,7 +229,8 @@ func (d *DraftHolders) FollowReturn(c *record.Return, at record.Moment) {
 	}
 }
 
-// FollowLoss gives up the stretches with a draft on a worker that has announced its end, and is gone.
+// FollowLoss gives up the store intervals with a draft on a worker that has announced its end, and
+// is gone.
 func (d *DraftHolders) FollowLoss(c *record.WorkerLost, at record.Moment) {
 	w := d.Workers.Draining(c.Worker, c.Incarnation)
 	if at.Level < since.PlannedEnds || w == nil || w.Order.Drained {
@@ -241,7 +243,7 @@ func (d *DraftHolders) FollowLoss(c *record.WorkerLost, at record.Moment) {
 	}
 }
 
-// loseToEarlyEnd gives up a stretch, and names the way to give the next worker enough time.
+// loseToEarlyEnd gives up a store interval, and names the way to give the next worker enough time.
 func (d *DraftHolders) loseToEarlyEnd(x *Step, w *record.Worker, at record.Moment) {
 	remedy := "give it a longer --drain-timeout"
 	switch {
@@ -252,12 +254,13 @@ func (d *DraftHolders) loseToEarlyEnd(x *Step, w *record.Worker, at record.Momen
 	case !w.WaitsForStores(at.Level):
 		remedy = `its release does not wait, so first use "farm worker drain"`
 	}
-	d.Steps.LoseStretch(x, fmt.Sprintf("worker %s has stopped before round %d was stored: %s", w.ID, x.Round, remedy), at.Now)
+	d.Steps.LoseStoreInterval(x, fmt.Sprintf("worker %s has stopped before round %d was stored: %s", w.ID, x.Round, remedy), at.Now)
 }
 
-// Some commands would stop or refuse the next task of a loop, or take its worker away: a deployment, the
-// pause of a queue, the revocation of a token. A loop without a stretch survives each of them with all its
-// rounds. So from the level RequestedStores on, the leader prepares such a command in three steps:
+// Some commands would stop or refuse the next task of a loop, or take its worker away: a
+// deployment, the pause of a queue, the revocation of a token. A loop without a store interval
+// survives each of them with all its rounds. So from the level RequestedStores on, the leader
+// prepares such a command in three steps:
 //
 //  1. StoresBefore names the loops that the command concerns.
 //  2. StoreLoops lets them store after the present round, and keeps their rounds ordinary for a moment.
@@ -287,11 +290,11 @@ func (l *Store) requestStore(x *Step, now int64) {
 
 // MayDraft reports whether a loop has drafts, or can begin some without a further command.
 func (x *Step) MayDraft() bool {
-	return x.Stretch.CanBeLost() || (x.Stretch.Every != 0 && x.NeedsItsToken() && !x.HasFailed())
+	return x.StoreInterval.CanBeLost() || (x.StoreInterval.Every != 0 && x.NeedsItsToken() && !x.HasFailed())
 }
 
-// ConcernOf returns a function that reports whether a command could cost a loop its stretch. It
-// returns nil for most commands.
+// ConcernOf returns a function that reports whether a command could cost a loop its store interval.
+// It returns nil for most commands.
 func (d *DraftHolders) ConcernOf(command record.Command, tokens *access.TokenList) func(*Step) bool {
 	usesWorkerOf := func(x *Step, token string) bool {
 		return d.hasHolder(x, func(w *record.Worker) bool { return w.By == token })
@@ -331,8 +334,8 @@ func (d *DraftHolders) hasHolder(x *Step, matches func(*record.Worker) bool) boo
 
 // CanStillStore reports whether a loop has drafts, and has lost none of their workers.
 func (d *DraftHolders) CanStillStore(x *Step) bool {
-	hasDrafts := slices.ContainsFunc(x.Stretch.Drafts, func(tasks uint64) bool { return tasks > 0 })
-	return x.Stretch.CanBeLost() && hasDrafts && d.DraftsOn(x, nil) == 0
+	hasDrafts := slices.ContainsFunc(x.StoreInterval.Drafts, func(tasks uint64) bool { return tasks > 0 })
+	return x.StoreInterval.CanBeLost() && hasDrafts && d.DraftsOn(x, nil) == 0
 }
 
 // ThreatTo returns the reason why a loop's next round or its store could be held up, or NoCause.
@@ -354,7 +357,7 @@ func (d *DraftHolders) ThreatTo(x *Step, access *access.Control, at record.Momen
 		return record.ByRequest
 	case access.Tokens.NextExpiry != 0 && d.hasHolder(x, tokenEndsSoon):
 		return record.ByEndingWorker
-	case x.Stretch.Cadence.IsDefault && d.restricts(x.Task.Options): // other tasks could use up the limit for hours
+	case x.StoreInterval.Cadence.IsDefault && d.restricts(x.Task.Options): // other tasks could use up the limit for hours
 		return record.ByLimit
 	}
 	return record.NoCause
@@ -363,7 +366,7 @@ func (d *DraftHolders) ThreatTo(x *Step, access *access.Control, at record.Momen
 // RunsNoCode reports whether the parts of a loop now only report what its members have done. They need
 // neither its token nor the consent of its queue.
 func (x *Step) RunsNoCode(level uint64) bool {
-	return level >= since.RequestedStores && (x.Stretch.Phase == record.Storing || x.Stretch.IsIn(record.ReportingFastPath))
+	return level >= since.RequestedStores && (x.StoreInterval.Phase == record.Storing || x.StoreInterval.IsIn(record.ReportingFastPath))
 }
 
 // PassesQueue reports whether a task with a draft starts despite the pause or the limits of its queue.
@@ -385,8 +388,8 @@ func (d *DraftHolders) PassesFullDisks(level uint64) bool {
 // StoreBeforePausedMessage asks for a store before the superstep of a new message whose queue is
 // paused.
 func (d *DraftHolders) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
-	if level >= since.RequestedStores && x.Stretch.Phase == record.Drafting && d.isQueuePaused(t.Options.QueueName()) {
-		x.Stretch.Wanted = record.ByMessage
+	if level >= since.RequestedStores && x.StoreInterval.Phase == record.Drafting && d.isQueuePaused(t.Options.QueueName()) {
+		x.StoreInterval.Wanted = record.ByMessage
 	}
 }
 
@@ -399,7 +402,7 @@ func (l *Store) TakesDespiteMemory(t *record.Task, used, limit, level uint64) bo
 	if level < since.RequestedStores || !l.HasDraft(t) || used >= overdraft*limit {
 		return false
 	}
-	l.StretchOf(t).Stretch.Wanted = record.ByMessage
+	l.StoreIntervalOf(t).StoreInterval.Wanted = record.ByMessage
 	return true
 }
 
@@ -420,13 +423,14 @@ func readExitPlan(r *wire.Reader) exitPlan {
 // MeasureStore follows the end of a store, before its clock stops.
 func (x *Step) MeasureStore(at record.Moment) {
 	if at.Level >= since.RequestedStores {
-		x.exit.lastStore = x.Stretch.Pace.Elapsed(at.Now)
+		x.exit.lastStore = x.StoreInterval.Pace.Elapsed(at.Now)
 	}
 }
 
-// A draining worker waits for the store of its drafts (drain.go), and that store needs a
-// complete round. A round is stranded if one of its tasks has no worker to run on. The placement
-// would notice that only when a further worker joins, so the loop gives such a stretch up by itself.
+// A draining worker waits for the store of its drafts (drain.go), and that store needs a complete
+// round. A round is stranded if one of its tasks has no worker to run on. The placement would
+// notice that only when a further worker joins, so the loop gives such a store interval up by
+// itself.
 
 // FollowObstacles follows each accepted command.
 func (d *DraftHolders) FollowObstacles(command record.Command, at record.Moment) {
@@ -434,14 +438,14 @@ func (d *DraftHolders) FollowObstacles(command record.Command, at record.Moment)
 	case *record.SetQueue, *record.SetFull:
 		d.Workers.MayBind = true
 	case *record.AdvanceFastPath:
-		if x := d.Steps.Open[c.Loop]; x.Stretch.IsIn(record.OnFastPath) {
+		if x := d.Steps.Open[c.Loop]; x.StoreInterval.IsIn(record.OnFastPath) {
 			d.JudgeRound(x, c.Slowest, at.Level)
 		}
 	}
 	d.dropStranded(command, at)
 }
 
-// dropStranded gives up the stranded stretches for which a worker waits.
+// dropStranded gives up the stranded store intervals for which a worker waits.
 func (d *DraftHolders) dropStranded(c record.Command, at record.Moment) {
 	if at.Level < since.PlannedEnds || !d.mayStrand(c) {
 		return
@@ -449,16 +453,17 @@ func (d *DraftHolders) dropStranded(c record.Command, at record.Moment) {
 	for _, x := range d.Steps.Loops {
 		waits := func(w *record.Worker) bool { return w.Drain && d.DraftsOn(x, w) > 0 }
 		switch {
-		case !x.Stretch.CanBeLost() || !slices.ContainsFunc(d.Workers.List, waits):
+		case !x.StoreInterval.CanBeLost() || !slices.ContainsFunc(d.Workers.List, waits):
 		case d.lacksWorkerForFirstRound(x): // no complete round is dropped, so this is no loss
-			d.Steps.AbandonStretch(x, at.Now)
+			d.Steps.AbandonStoreInterval(x, at.Now)
 		case d.DraftsOn(x, nil) > 0:
-			d.Steps.LoseStretch(x, "a worker with some of its namespaces was lost while another one drained", at.Now)
+			d.Steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost while another one drained", at.Now)
 		}
 	}
 }
 
-// mayStrand reports whether a command can take a worker from a stretch, or give a draining worker a new draft.
+// mayStrand reports whether a command can take a worker from a store interval, or give a draining
+// worker a new draft.
 func (d *DraftHolders) mayStrand(command record.Command) bool {
 	switch c := command.(type) {
 	case *record.DrainWorker, *record.OrderWorker, *record.WorkerLost, *record.WorkerSilent, *record.WorkerUp, *record.RaiseLevel:
@@ -466,7 +471,7 @@ func (d *DraftHolders) mayStrand(command record.Command) bool {
 	case *record.Return:
 		return d.Workers.Draining(c.Worker, c.Incarnation) != nil
 	case *record.Complete:
-		return c.Stretch != 0 && c.Draft == 0 && d.Workers.Draining(c.Worker, c.Incarnation) != nil
+		return c.StoreInterval != 0 && c.Draft == 0 && d.Workers.Draining(c.Worker, c.Incarnation) != nil
 	}
 	return false
 }
@@ -480,7 +485,7 @@ func (d *DraftHolders) lacksWorkerForFirstRound(x *Step) bool {
 	if slices.ContainsFunc(d.Workers.List, takesMembers) {
 		return false
 	}
-	for position, tasks := range x.Stretch.Drafts {
+	for position, tasks := range x.StoreInterval.Drafts {
 		if tasks > 0 {
 			continue
 		}

@@ -10,8 +10,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// Any loss drops a whole stretch, so nothing within a stretch must last, and its rounds need no
-// log. From the level FastPathRounds on, they run on the fast path: the leader passes the
+// Any loss drops a whole store interval, so nothing within an interval must last, and its rounds
+// need no log. From the level FastPathRounds on, they run on the fast path: the leader passes the
 // supersteps on in memory (package leases), and the workers make the calls. The state sees two
 // rounds of tasks, and neither runs code:
 //
@@ -45,19 +45,19 @@ func readFastPath(r *wire.Reader) record.FastPath {
 
 // OpensFastPath reports whether a live task of a loop, which can be nil, opens a fast-path run.
 func (x *Step) OpensFastPath(t *record.Task) bool {
-	return x != nil && x.Stretch.IsIn(record.OpeningFastPath) && t.IsPart()
+	return x != nil && x.StoreInterval.IsIn(record.OpeningFastPath) && t.IsPart()
 }
 
 // ReportsFastPath is like OpensFastPath for the parts of a fast-path run's last round.
 func (x *Step) ReportsFastPath(t *record.Task) bool {
-	return x != nil && x.Stretch.IsIn(record.ReportingFastPath) && t.IsPart()
+	return x != nil && x.StoreInterval.IsIn(record.ReportingFastPath) && t.IsPart()
 }
 
 // NewPartID returns the ID of the next part for a position. A fast-path run can end in its first
 // round, and a late report of an opening task must not pass for that round's part.
 func (x *Step) NewPartID(position int) string {
 	id := x.PartID(x.Round, position)
-	if x.Stretch.IsIn(record.OpeningFastPath) {
+	if x.StoreInterval.IsIn(record.OpeningFastPath) {
 		return x.ID + "/o" + strings.TrimPrefix(id, x.ID+"/r")
 	}
 	return id
@@ -75,7 +75,7 @@ func (l *Store) SubmitLimits(t *record.Task, level uint64) (count, bytes int) {
 // message. So an endless exchange of messages ends at the same superstep as without the fast path.
 func (x *Step) CountFastPathSupersteps(message, parent *record.Task) {
 	if x.ReportsFastPath(parent) {
-		message.Depth += uint32(x.Stretch.FastPath.Superstep)
+		message.Depth += uint32(x.StoreInterval.FastPath.Superstep)
 	}
 }
 
@@ -94,7 +94,7 @@ func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked re
 	if !x.ReportsFastPath(t) || !isOversized {
 		return ""
 	}
-	h := &x.Stretch
+	h := &x.StoreInterval
 	cause := "the messages and the output of namespace " + t.Namespace + " in one wave did not fit into the log at once"
 	h.Rest.Skip(x.Round)
 	h.BeginShortage(cause)
@@ -106,7 +106,7 @@ func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked re
 
 // The calls of a fast-path run pass no rule of tasks. So a loop uses the fast path only where those
 // rules would let all its calls start: no queue has limits, and the tokens of the loop and of its
-// workers cover everything. Other stretches keep their rounds in the log.
+// workers cover everything. Other store intervals keep their rounds in the log.
 //
 // A fast-path run costs one further round of tasks. A loop therefore also stays in the log while a
 // fast-path run would not pay: after a round with files or a long call, and after fast-path runs
@@ -120,13 +120,13 @@ func readFastPathBackoff(r *wire.Reader) record.FastPathBackoff {
 // taken long, a fast-path run would not pay, so the next round runs as tasks too.
 func (l *Store) JudgeForFastPath(t *record.Task, c *record.Complete, level uint64) {
 	x := l.Of(t)
-	if level < since.FastPathRounds || x == nil || x.Stretch.Every == 0 {
+	if level < since.FastPathRounds || x == nil || x.StoreInterval.Every == 0 {
 		return
 	}
 	isCall := !x.OpensFastPath(t) && !x.ReportsFastPath(t)
 	isUnsuited := c.Files != nil || c.Duration >= record.LongCall
 	if isCall && isUnsuited {
-		x.Stretch.Rest.Skip(x.Round + 1)
+		x.StoreInterval.Rest.Skip(x.Round + 1)
 	}
 }
 
@@ -168,11 +168,11 @@ func HindersFastPath(l *access.TokenList, w *record.Worker, x *Step) bool {
 	return getsParts && (members < len(x.Group) || !w.KnowsFastPaths())
 }
 
-// CanUseFastPath reports whether all workers that have or may get the members of a stretch can take
-// part in a fast-path run. The first tasks of a stretch can run anywhere.
+// CanUseFastPath reports whether all workers that have or may get the members of a store interval
+// can take part in a fast-path run. The first tasks of an interval can run anywhere.
 func (d *DraftHolders) CanUseFastPath(x *Step, tokens *access.TokenList) bool {
 	hinders := func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }
-	if !slices.Contains(x.Stretch.Drafts, 0) {
+	if !slices.Contains(x.StoreInterval.Drafts, 0) {
 		holders, areAll := d.holdersOf(x)
 		return areAll && !slices.ContainsFunc(holders, hinders)
 	}
@@ -207,18 +207,18 @@ func (d *DraftHolders) holdersOf(x *Step) (holders []*record.Worker, areAll bool
 func (d *DraftHolders) BeginFastPath(x *Step, tokens *access.TokenList, now int64) bool {
 	holders, _ := d.holdersOf(x) // the leader notices a lost one
 	if slices.ContainsFunc(holders, func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }) {
-		d.Steps.AbandonStretch(x, now)
+		d.Steps.AbandonStoreInterval(x, now)
 		return false
 	}
-	x.Stretch.FastPath.Phase = record.OnFastPath
-	x.Stretch.Pace.Since = 0 // the leader measures the rounds
+	x.StoreInterval.FastPath.Phase = record.OnFastPath
+	x.StoreInterval.Pace.Since = 0 // the leader measures the rounds
 	return true
 }
 
 // fits reports whether the numbers of a command are possible in the fast-path run of a loop.
 func fits(c *record.AdvanceFastPath, x *Step) bool {
 	isMisplaced := func(n record.FastPathNote) bool {
-		return n.Round < x.Stretch.FastPath.First || n.Round > c.Round || n.Position >= uint64(len(x.Group))
+		return n.Round < x.StoreInterval.FastPath.First || n.Round > c.Round || n.Position >= uint64(len(x.Group))
 	}
 	if c.End != nil && (c.End.Superstep >= record.MaxMessageDepth || c.End.Elapsed < 0) {
 		return false
@@ -228,10 +228,10 @@ func fits(c *record.AdvanceFastPath, x *Step) bool {
 
 func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) record.Result {
 	x := l.Open[c.Loop]
-	if x == nil || !x.Stretch.IsIn(record.OnFastPath) || x.Stretch.FastPath.Number != c.FastPath {
+	if x == nil || !x.StoreInterval.IsIn(record.OnFastPath) || x.StoreInterval.FastPath.Number != c.FastPath {
 		return record.Refuse(record.Stale, "loop %.200s is not in that sprint", c.Loop)
 	}
-	h := &x.Stretch
+	h := &x.StoreInterval
 	lost, isNext := c.Lost, c.Serial == h.FastPath.Told+1
 	switch {
 	case !isNext && lost != "": // a new leader need not know the last command of its predecessor
@@ -245,7 +245,7 @@ func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) rec
 		l.recordProgress(x, c, at)
 	}
 	if lost != "" {
-		l.LoseStretch(x, lost, at.Now)
+		l.LoseStoreInterval(x, lost, at.Now)
 	} else if c.End != nil {
 		l.endFastPath(x, c.End, at)
 	}
@@ -253,7 +253,7 @@ func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) rec
 }
 
 func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Moment) {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	h.FastPath.Told++
 	if c.Round > x.Round {
 		h.Explain(record.NoCause) // a round has ended without a store
@@ -273,7 +273,7 @@ const FullSuperstepNotice = "the messages of a round are too many or too large t
 
 // endFastPath lets createParts create the parts that report the present round.
 func (l *Store) endFastPath(x *Step, end *record.FastPathEnd, at record.Moment) {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	h.FastPath.Phase, h.FastPath.Superstep, h.FastPath.Unheard = record.ReportingFastPath, end.Superstep, end.Unheard
 	h.Rest.FollowFastPath(h.FastPath.First, x.Round)
 	h.Pace.Since = max(at.Now-end.Elapsed, 1)
@@ -319,7 +319,7 @@ func (l *Store) journalNotes(x *Step, notes []record.FastPathNote, level uint64)
 // unheardNotes returns the notes in the report of a fast-path run, unless the leader has told them
 // already.
 func (x *Step) unheardNotes(t *record.Task, c *record.Complete) (notes []record.FastPathNote) {
-	p := &x.Stretch.FastPath
+	p := &x.StoreInterval.FastPath
 	if !slices.Contains(p.Unheard, t.Worker) {
 		return nil
 	}

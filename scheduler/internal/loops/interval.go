@@ -16,10 +16,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// StretchOf returns the loop of a live task if that task runs on a draft. Only members run tasks
-// in a stretch, because the loop stores before any other message enters a line.
-func (l *Store) StretchOf(t *record.Task) *Step {
-	if x := l.Of(t); x != nil && x.Stretch.IsOpen() {
+// StoreIntervalOf returns the loop of a live task if that task runs on a draft. Only members run
+// tasks in a store interval, because the loop stores before any other message enters a line.
+func (l *Store) StoreIntervalOf(t *record.Task) *Step {
+	if x := l.Of(t); x != nil && x.StoreInterval.IsOpen() {
 		return x
 	}
 	return nil
@@ -28,7 +28,7 @@ func (l *Store) StretchOf(t *record.Task) *Step {
 // FollowMessage asks for a store before the superstep of a new message, unless that can run on a
 // draft.
 func (x *Step) FollowMessage(t *record.Task, level uint64) {
-	h, fallsBack := &x.Stretch, level >= since.DefaultStretches
+	h, fallsBack := &x.StoreInterval, level >= since.DefaultStoreIntervals
 	matters := h.Phase == record.Drafting || (fallsBack && h.Every != 0)
 	if !matters {
 		return
@@ -54,9 +54,9 @@ func (x *Step) suitsDraft(t *record.Task) bool {
 }
 
 // MisplacesDraft reports whether a task would begin a draft or a fast-path run on a worker that
-// cannot keep it. Such a worker has joined after the stretch began.
+// cannot keep it. Such a worker has joined after the store interval began.
 func (l *Store) MisplacesDraft(t *record.Task, w *record.Worker) bool {
-	x := l.StretchOf(t)
+	x := l.StoreIntervalOf(t)
 	if x == nil {
 		return false
 	}
@@ -67,10 +67,11 @@ func DescribeLostHolder(member string) string {
 	return "the worker that had namespace " + member + " was lost or takes no more tasks"
 }
 
-// HasDraft reports whether a task must continue a draft. The first task of a stretch can run anywhere.
+// HasDraft reports whether a task must continue a draft. The first task of a store interval can run
+// anywhere.
 func (l *Store) HasDraft(t *record.Task) bool {
-	x := l.StretchOf(t)
-	return x != nil && x.Stretch.Drafts[x.Positions[t.Namespace]] > 0
+	x := l.StoreIntervalOf(t)
+	return x != nil && x.StoreInterval.Drafts[x.Positions[t.Namespace]] > 0
 }
 
 // ExplainedStreak is the number of successive stored rounds from which the user learns their cause.
@@ -96,9 +97,9 @@ var storeCauses = map[record.StoreCause]string{
 	record.ByOpenWorker:    "a worker has no sandbox, so its methods could act outside the farm",
 }
 
-func (x *Step) DescribeStretches() record.StretchInfo {
-	h := &x.Stretch
-	v := record.StretchInfo{StoreEvery: h.Every, StoredAt: h.StoredAt, RunningRound: x.Round, Storing: h.Phase == record.Storing || h.Phase == record.Committing,
+func (x *Step) DescribeStoreIntervals() record.StoreIntervalInfo {
+	h := &x.StoreInterval
+	v := record.StoreIntervalInfo{StoreEvery: h.Every, StoredAt: h.StoredAt, RunningRound: x.Round, Storing: h.Phase == record.Storing || h.Phase == record.Committing,
 		Losses: h.Count, LossesInRow: h.InRow, LastLoss: h.LastLoss}
 	if x.Failed > 0 {
 		v.FailedRound, v.CatchesUp = h.FailedRound, x.defersFailure()
@@ -114,25 +115,26 @@ func (x *Step) DescribeStretches() record.StretchInfo {
 	return v
 }
 
-// A loop that begins at the level DefaultStretches has stretches without OpenStep.StoreEvery. Its user has
-// asked for nothing, so a stretch must never be worse than ordinary rounds. Before each stretch, the loop
-// therefore falls back to an ordinary round if:
+// A loop that begins at the level DefaultStoreIntervals has store intervals without
+// OpenStep.StoreEvery. Its user has asked for nothing, so an interval must never be worse than
+// ordinary rounds. Before each interval, the loop therefore falls back to an ordinary round if:
 //
 //   - a round that repeats could repeat an effect outside the farm;
-//   - the last round has needed a store of its own, because a stretch of one round only adds the tasks of that store;
+//   - the last round has needed a store of its own, because a store interval of one round only adds the tasks of that store;
 //   - the last round was longer than the interval, because a loss would then cost that round of all members.
 
 func readCadence(r *wire.Reader) record.Cadence {
 	return record.Cadence{HasDefault: r.Bool(), IsDefault: r.Bool(), HasNoticed: r.Bool(), Wasted: r.Int(), Changed: r.Uint(), Busy: r.Int(), Longest: r.Int()}
 }
 
-// MeasureTask follows the report of any task. It learns from an ordinary round what a stretch would meet.
+// MeasureTask follows the report of any task. It learns from an ordinary round what a store
+// interval would meet.
 func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.ChunkStore, at record.Moment) {
 	x := l.Of(t)
-	if at.Level < since.DefaultStretches || x == nil || x.Stretch.Every == 0 || x.Stretch.IsOpen() || !x.Has(t.Namespace) {
+	if at.Level < since.DefaultStoreIntervals || x == nil || x.StoreInterval.Every == 0 || x.StoreInterval.IsOpen() || !x.Has(t.Namespace) {
 		return
 	}
-	h := &x.Stretch
+	h := &x.StoreInterval
 	switch {
 	case c.Status == record.Failure:
 		h.CatchUp.RestUntil(x.Round + RoundsAfterFailure)
@@ -149,8 +151,8 @@ func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.Ch
 
 // MeasureRound follows the success of a round, before its clock stops.
 func (d *DraftHolders) MeasureRound(x *Step, at record.Moment) {
-	h, c := &x.Stretch, &x.Stretch.Cadence
-	if at.Level >= since.DefaultStretches && h.Every != 0 && h.Pace.Since != 0 {
+	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
+	if at.Level >= since.DefaultStoreIntervals && h.Every != 0 && h.Pace.Since != 0 {
 		took := at.Now - h.Pace.Since
 		if hasStored := h.Number != 0; !hasStored {
 			h.AdaptStoreEvery(min(took, c.TimeToStore(record.UsualStoreRate)))
@@ -165,7 +167,7 @@ func (d *DraftHolders) MeasureRound(x *Step, at record.Moment) {
 
 // noticeWaste tells the user once if a setting keeps a loop with the default interval from most of its speed.
 func (d *DraftHolders) noticeWaste(x *Step, took int64, at record.Moment) {
-	h, c := &x.Stretch, &x.Stretch.Cadence
+	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
 	hasSetting := h.Cause == record.ByOpenWorker || (h.Cause == record.ByShortage && h.Shortage.Lasts())
 	if !c.IsDefault || c.HasNoticed || !hasSetting || h.IsOpen() {
 		c.Wasted = 0
@@ -198,13 +200,14 @@ func (d *DraftHolders) noticeWaste(x *Step, took int64, at record.Moment) {
 }
 
 // Fallback returns the reason why the next round of a loop is an ordinary one although nothing else
-// prevents a stretch, or NoCause. lastRound is the reason for which the last round has needed a store.
+// prevents a store interval, or NoCause. lastRound is the reason for which the last round has
+// needed a store.
 func (x *Step) Fallback(lastRound record.StoreCause, workers []*record.Worker) record.StoreCause {
 	switch {
 	case x.IsCatchingUp():
 	case lastRound != record.NoCause:
 		return lastRound
-	case x.Round < x.Stretch.CatchUp.OrdinaryUntil:
+	case x.Round < x.StoreInterval.CatchUp.OrdinaryUntil:
 		return record.ByRepeatedRound
 	}
 	for _, w := range workers {
@@ -219,7 +222,7 @@ func (x *Step) Fallback(lastRound record.StoreCause, workers []*record.Worker) r
 func (x *Step) objectionTo(w *record.Worker) record.StoreCause {
 	_, lacksSandbox := kinds.NoSandboxIn(w.Has)
 	switch {
-	case !x.Stretch.Cadence.IsDefault:
+	case !x.StoreInterval.Cadence.IsDefault:
 	case !w.KnowsFallbacks():
 		return record.ByEarlyWorker
 	case lacksSandbox && x.Task.Options.WorkKind().Name != kinds.Cell: // cells are isolated on each worker
@@ -228,7 +231,7 @@ func (x *Step) objectionTo(w *record.Worker) record.StoreCause {
 	return record.NoCause
 }
 
-// StagedPrefix, the number of a stretch and a position make the key of a reported delta.
+// StagedPrefix, the number of a store interval and a position make the key of a reported delta.
 const StagedPrefix = "Ss/"
 
 // StorePortions is the size of the largest store that one entry applies, in portions. No reader can see
@@ -236,25 +239,25 @@ const StagedPrefix = "Ss/"
 const StorePortions = 8
 
 func (x *Step) StagedKey(position int) string {
-	key := binary.BigEndian.AppendUint64([]byte(StagedPrefix), x.Stretch.Number)
+	key := binary.BigEndian.AppendUint64([]byte(StagedPrefix), x.StoreInterval.Number)
 	return string(binary.BigEndian.AppendUint32(key, uint32(position)))
 }
 
 // IsStoreTask reports whether a live task of a loop only reports a draft. The round's parts have ended by then.
 func (x *Step) IsStoreTask(t *record.Task) bool {
-	return x.Stretch.Phase == record.Storing && t.IsPart()
+	return x.StoreInterval.Phase == record.Storing && t.IsPart()
 }
 
 func (l *Store) BeginStore(x *Step, at record.Moment) {
-	x.Stretch.Enter(record.Storing)
-	x.Stretch.FastPath = record.FastPath{}
-	x.Stretch.StartClock(at)
+	x.StoreInterval.Enter(record.Storing)
+	x.StoreInterval.FastPath = record.FastPath{}
+	x.StoreInterval.StartClock(at)
 	l.Changed(x, at.Now)
 }
 
 // StoreID returns the ID of the task that reports the draft of a member.
 func (x *Step) StoreID(position int) string {
-	return x.ID + "/s" + strconv.FormatUint(x.Stretch.Number, 36) + "-" + strconv.Itoa(position)
+	return x.ID + "/s" + strconv.FormatUint(x.StoreInterval.Number, 36) + "-" + strconv.Itoa(position)
 }
 
 // DecodeStaged reads the record that acceptStore has written. It panics if that is damaged.
@@ -285,23 +288,24 @@ func (l *Store) TakeStaged(x *Step, position int, chunks *blobs.ChunkStore, use 
 
 // Only committed state may act outside the group of a loop. A message waits for its superstep
 // anyway, so a store can come before it. But some effects begin with the report itself, and no drop
-// could take them back. Below the level DefaultStretches, they fail their task. From then on, see
-// interval.go.
+// could take them back. Below the level DefaultStoreIntervals, they fail their task. From then on,
+// see interval.go.
 
-// StretchesAllow checks the report of any task against the rules for the members of a loop with stretches.
-func (l *Store) StretchesAllow(t *record.Task, c *record.Complete, at record.Moment) record.Result {
+// StoreIntervalsAllow checks the report of any task against the rules for the members of a loop
+// with store intervals.
+func (l *Store) StoreIntervalsAllow(t *record.Task, c *record.Complete, at record.Moment) record.Result {
 	x := l.Of(t)
 	if x == nil || !x.Has(t.Namespace) {
 		return record.Result{Code: record.OK}
 	}
-	h := &x.Stretch
+	h := &x.StoreInterval
 	if h.Every == 0 && !h.IsOpen() {
 		return record.Result{Code: record.OK}
 	}
 	if h.IsOpen() && !x.IsStoreTask(t) && !c.Delta.Empty() {
 		return record.Refuse(record.Invalid, "the worker reported variables between two stores")
 	}
-	if deed := earlyEffect(t, c, at); deed != "" && at.Level < since.DefaultStretches {
+	if deed := earlyEffect(t, c, at); deed != "" && at.Level < since.DefaultStoreIntervals {
 		return record.Refuse(record.Invalid, "a loop with --store-every (StoreEvery) cannot %s: resume it without that flag", deed)
 	}
 	return record.Result{Code: record.OK}
@@ -345,22 +349,24 @@ func hasSource(body []byte) (has bool) {
 	return has
 }
 
-// A timer, a request or a task with a chosen ID acts as soon as it exists, so a stretch must not
-// create it. Repeating the round as an ordinary one would be wrong too: random code would draw
-// again, and its rare events would become rarer. So from the level DefaultStretches on, the task
-// succeeds, and the stretch withholds its subtasks, its timers and the removal of its namespace.
-// The loop stores after that superstep, and these effects begin in the command that decides the
-// store. A removal empties the draft at once, so the store has only what later messages of that
-// superstep have created.
+// A timer, a request or a task with a chosen ID acts as soon as it exists, so a store interval must
+// not create it. Repeating the round as an ordinary one would be wrong too: random code would draw
+// again, and its rare events would become rarer. So from the level DefaultStoreIntervals on, the
+// task succeeds, and the interval withholds its subtasks, its timers and the removal of its
+// namespace. The loop stores after that superstep, and these effects begin in the command that
+// decides the store. A removal empties the draft at once, so the store has only what later messages
+// of that superstep have created.
 //
 // Suppose that c3 sets a timer in round 50. The tasks that end after it in that superstep may send
-// messages, and these must keep their place behind those of c3. So the stretch withholds the
+// messages, and these must keep their place behind those of c3. So the store interval withholds the
 // effects of all later reports too.
 
-// EffectsPrefix, the number of a stretch and a counter make the key of the withheld effects of a report.
+// EffectsPrefix, the number of a store interval and a counter make the key of the withheld effects
+// of a report.
 const EffectsPrefix = "Sr/"
 
-// maxWithheldBytes limits the effects of one stretch, because one log entry applies them all.
+// maxWithheldBytes limits the effects of one store interval, because one log entry applies them
+// all.
 const maxWithheldBytes = StorePortions * active.MaxPortion
 
 func readWithheldEffects(r *wire.Reader) record.WithheldEffects {
@@ -375,7 +381,7 @@ type Effects struct {
 }
 
 func (x *Step) effectsKey(index uint64) string {
-	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(EffectsPrefix), x.Stretch.Number), index))
+	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(EffectsPrefix), x.StoreInterval.Number), index))
 }
 
 func (e *Effects) record() []byte {
@@ -406,15 +412,16 @@ func DecodeEffects(b []byte) (e Effects, err error) {
 	return e, r.Done()
 }
 
-// WithholdsEffects reports whether the effects of a successful task in a stretch must wait for the store.
+// WithholdsEffects reports whether the effects of a successful task in a store interval must wait
+// for the store.
 func (x *Step) WithholdsEffects(t *record.Task, c *record.Complete, at record.Moment) bool {
-	followsOthers := x.Stretch.Withheld.Count > 0 && len(c.Submits) > 0
-	return at.Level >= since.DefaultStretches && (followsOthers || earlyEffect(t, c, at) != "")
+	followsOthers := x.StoreInterval.Withheld.Count > 0 && len(c.Submits) > 0
+	return at.Level >= since.DefaultStoreIntervals && (followsOthers || earlyEffect(t, c, at) != "")
 }
 
 // WithholdEffects keeps the effects of a successful task, and returns the verdict for the rest of its report.
 func (l *Store) WithholdEffects(x *Step, t *record.Task, v record.Verdict, chunks *blobs.ChunkStore) record.Verdict {
-	h, c, sender := &x.Stretch, v.Report, *t
+	h, c, sender := &x.StoreInterval, v.Report, *t
 	x.CountFastPathSupersteps(&sender, t)
 	e := Effects{Sender: &sender, Report: &record.Complete{Status: record.Success, Submits: c.Submits, Timers: c.Timers, Replies: c.Replies, Removes: c.Removes}}
 	for _, child := range v.Children {
@@ -433,10 +440,11 @@ func (l *Store) WithholdEffects(x *Step, t *record.Task, v record.Verdict, chunk
 	return record.Verdict{Report: &rest, Checked: v.Checked}
 }
 
-// TakeEffects removes the withheld effects of a stretch, and returns them in the order of their reports.
-// The chunks of their arguments last until the end of the command. It panics if a record is damaged.
+// TakeEffects removes the withheld effects of a store interval, and returns them in the order of
+// their reports. The chunks of their arguments last until the end of the command. It panics if a
+// record is damaged.
 func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) {
-	for i := range x.Stretch.Withheld.Count {
+	for i := range x.StoreInterval.Withheld.Count {
 		e, err := DecodeEffects(l.Rec.Get(x.effectsKey(i)))
 		if err != nil {
 			panic("scheduler: record of withheld effects: " + err.Error())
@@ -447,16 +455,17 @@ func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) 
 		}
 		list = append(list, e)
 	}
-	x.Stretch.Withheld = record.WithheldEffects{}
+	x.StoreInterval.Withheld = record.WithheldEffects{}
 	return list
 }
 
-// outgrowsStretch reports whether a task has done what no stretch can withhold. n is its namespace.
+// outgrowsStoreInterval reports whether a task has done what no store interval can withhold. n is
+// its namespace.
 //
 // A task that waits or lacks an import has spoilt its draft, but workers begin no draft with such
 // code (Complete.Undraftable). A withheld removal would cancel the messages of its namespace to
 // itself too late. The calls of a fast-path run are no tasks, so no subtask can depend on them.
-func (d *DraftHolders) outgrowsStretch(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
+func (d *DraftHolders) outgrowsStoreInterval(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
 	switch {
 	case c.Status == record.Blocked, c.Status == record.Incomplete:
 		return true
@@ -467,7 +476,7 @@ func (d *DraftHolders) outgrowsStretch(x *Step, t *record.Task, c *record.Comple
 	case x.ReportsFastPath(t) && x.DependsOnCall(c.Submits):
 		return true
 	case !c.Removes:
-		return x.Stretch.Withheld.Bytes > maxWithheldBytes && len(c.Submits) > 0
+		return x.StoreInterval.Withheld.Bytes > maxWithheldBytes && len(c.Submits) > 0
 	}
 	next := x.FirstHeld(LoopGate)
 	isSuperstepAdmitted := next == nil || next.Link().Superstep > x.Superstep
@@ -488,14 +497,15 @@ func (x *Step) DependsOnCall(subtasks []*record.Submit) bool {
 	return false
 }
 
-// The committed items of a member are outdated while it has a draft. So any other task for that member,
-// such as a cell, a set or a timer, waits outside the line as a latecomer, and the loop's tasks pass it.
-// The stretch then ends with its round, and the rounds are ordinary while a member has such a task.
+// The committed items of a member are outdated while it has a draft. So any other task for that
+// member, such as a cell, a set or a timer, waits outside the line as a latecomer, and the loop's
+// tasks pass it. The store interval then ends with its round, and the rounds are ordinary while a
+// member has such a task.
 //
-// Below the level RequestedStores, a few tasks enter a line in other ways, for example folds. joinLine
-// then gives up the stretch, so a forgotten way costs time but changes no result.
+// Below the level RequestedStores, a few tasks enter a line in other ways, for example folds.
+// joinLine then gives up the store interval, so a forgotten way costs time but changes no result.
 
-// AddMembers lists the group of a loop whose stretch is open.
+// AddMembers lists the group of a loop whose store interval is open.
 func (l *Store) AddMembers(x *Step) {
 	for _, name := range x.Group {
 		l.Members[name] = x
@@ -511,8 +521,9 @@ func (l *Store) HasOtherWork(x *Step, name string, lines *namespaces.Store, f *L
 	return lines.Head(name) != nil || (hasWaiting && !x.postponesSteering())
 }
 
-// StretchBefore returns another loop whose open stretch keeps a task out of its lines, or nil.
-func (l *Store) StretchBefore(t *record.Task) *Step {
+// StoreIntervalBefore returns another loop whose open store interval keeps a task out of its lines,
+// or nil.
+func (l *Store) StoreIntervalBefore(t *record.Task) *Step {
 	if len(l.Members) == 0 {
 		return nil
 	}
@@ -526,7 +537,7 @@ func (l *Store) StretchBefore(t *record.Task) *Step {
 
 // KeepsOut reports whether a task must wait for the store of another loop.
 func (l *Store) KeepsOut(t *record.Task, level uint64) bool {
-	return (t.FoldOf == "" || level >= since.RequestedStores) && l.StretchBefore(t) != nil
+	return (t.FoldOf == "" || level >= since.RequestedStores) && l.StoreIntervalBefore(t) != nil
 }
 
 // HasFoldFor reports whether a fold task must follow earlier ones that have waited for a store.
@@ -539,18 +550,18 @@ func (f *Latecomers) HasFoldFor(t *record.Task) bool {
 func (l *Store) ReadsCommitting(t *record.Task) bool {
 	isCommitting := func(name string) bool {
 		x := l.Members[name]
-		return x != nil && x.Stretch.Phase == record.Committing
+		return x != nil && x.StoreInterval.Phase == record.Committing
 	}
 	return len(l.Members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
 }
 
-// LoseDeployedStretches gives up the stretches with a member that has just got a deployment. From
-// the level RequestedStores on, the leader has waited for their stores.
-func (l *Store) LoseDeployedStretches(deploymentOf func(string) *record.Deployment, now int64) {
+// LoseDeployedStoreIntervals gives up the store intervals with a member that has just got a
+// deployment. From the level RequestedStores on, the leader has waited for their stores.
+func (l *Store) LoseDeployedStoreIntervals(deploymentOf func(string) *record.Deployment, now int64) {
 	isDeployed := func(name string) bool { return deploymentOf(name) != nil }
 	for _, x := range l.Loops {
-		if x.Stretch.CanBeLost() && slices.ContainsFunc(x.Group, isDeployed) {
-			l.LoseStretch(x, "a deployment has taken over one of its namespaces", now)
+		if x.StoreInterval.CanBeLost() && slices.ContainsFunc(x.Group, isDeployed) {
+			l.LoseStoreInterval(x, "a deployment has taken over one of its namespaces", now)
 		}
 	}
 }

@@ -36,7 +36,7 @@ type Division struct {
 	sites   []*site // by the ID of their worker
 	rivals  []placement.Rival
 	limit   int    // of the concurrency of the loop's parts, or 0
-	strayed bool   // a member of the open stretch is on no site
+	strayed bool   // a member of the open store interval is on no site
 	runs    bool   // a connected worker can be running a task of the loop
 	cutOff  bool   // a silent worker has a draft of the loop
 	crowded bool   // the loops with its priority outnumber their slots
@@ -93,7 +93,7 @@ func (f *Footholds) survey(x *Step, at record.Moment) *Division {
 	}
 	isInEarlyPause := x.IsPausing() && at.Now < x.Steering.Pause.began+PauseWithSlots
 	d.runs = d.runs || isInEarlyPause
-	d.strayed = x.Stretch.IsOpen() && seated < len(x.Group)
+	d.strayed = x.StoreInterval.IsOpen() && seated < len(x.Group)
 	return d
 }
 
@@ -114,7 +114,7 @@ func (f *Footholds) countMembers(x *Step) (members, drafts map[*record.Worker]in
 	for position, name := range x.Group {
 		w := f.Of(name)
 		members[w]++
-		if x.Stretch.IsOpen() && (x.Stretch.Drafts[position] > 0 || f.Namespaces.GetOrEmpty(name).Running > 0) {
+		if x.StoreInterval.IsOpen() && (x.StoreInterval.Drafts[position] > 0 || f.Namespaces.GetOrEmpty(name).Running > 0) {
 			drafts[w]++
 		}
 	}
@@ -139,13 +139,13 @@ func (f *Footholds) admitsGroup(x *Step, probe *record.Task) func(*record.Worker
 
 // isWorking reports whether a worker can be running the loop. A task that waits on its worker
 // behind other work does not count. A fast-path run has no tasks. It runs unless one of its workers
-// is silent, or is filled by other work. A stretch for whose silent worker the farm still waits
-// counts as working too.
+// is silent, or is filled by other work. A store interval for whose silent worker the farm still
+// waits counts as working too.
 func (d *Division) isWorking() bool {
 	if len(d.silent) > 0 {
 		return true
 	}
-	if d.loop.Stretch.IsIn(record.OnFastPath) {
+	if d.loop.StoreInterval.IsIn(record.OnFastPath) {
 		isFilled := func(s *site) bool { return s.drafts > 0 && s.Vacant == 0 }
 		return !d.cutOff && !slices.ContainsFunc(d.sites, isFilled)
 	}
@@ -158,13 +158,14 @@ func (d *Division) isWorking() bool {
 // uses the slots beyond its share for as long as nobody else wants them.
 //
 // Suppose that a loop has drafts on four workers with one slot each, and a map arrives. The loop's
-// share is the first two workers. The other two are anchored: the map must wait for them, and the loop
-// learns that it must leave. It stores after its round, and the next stretch lays all members out on
-// the first two workers. A share consists of whole workers where possible, because a worker does not
-// know whose turn it is.
+// share is the first two workers. The other two are anchored: the map must wait for them, and the
+// loop learns that it must leave. It stores after its round, and the next store interval lays all
+// members out on the first two workers. A share consists of whole workers where possible, because a
+// worker does not know whose turn it is.
 //
 // If the loops outnumber the slots, they are a crowd. They keep all slots but one in common, take
-// turns in them, and begin no stretch. So all of them advance alike, and other tasks have a slot too.
+// turns in them, and begin no store interval. So all of them advance alike, and other tasks have a
+// slot too.
 
 func (d *Division) sum(of func(*site) int) (total int) {
 	for _, s := range d.sites {
@@ -192,16 +193,16 @@ func (f *Footholds) divide(d *Division, at record.Moment) {
 	}
 	x.Foothold.mustLeave = d.mustLeave() || (d.limit != 0 && f.anchorsHinderRival(x))
 	if d.gainsFromLayout() {
-		x.Foothold.spreadAt = x.Stretch.Began + f.spreadDelay(x)
+		x.Foothold.spreadAt = x.StoreInterval.Began + f.spreadDelay(x)
 	}
 }
 
-// wanted returns the number of slots that the loop can use. An open stretch wants no further workers
-// unless they would shorten its rounds.
+// wanted returns the number of slots that the loop can use. An open store interval wants no further
+// workers unless they would shorten its rounds.
 func (d *Division) wanted() int {
 	members := len(d.loop.Group)
 	wanted := min(members, cmp.Or(d.limit, members), d.sum(func(s *site) int { return s.Open }))
-	if !d.loop.Stretch.IsOpen() {
+	if !d.loop.StoreInterval.IsOpen() {
 		return wanted
 	}
 	if d.strayed || turnsFor(members, wanted) >= d.mostTurns(func(s *site) int { return s.Open }) {
@@ -410,7 +411,7 @@ func (d *Division) foothold(at record.Moment) foothold {
 		h.crowded, h.crowdSlots = true, d.crowdSlots()
 	}
 	for _, s := range d.sites {
-		awaitsDrafts := d.loop.Stretch.IsOpen() && s.members > 0 && s.Usable > 0
+		awaitsDrafts := d.loop.StoreInterval.IsOpen() && s.members > 0 && s.Usable > 0
 		s.anchored = d.limit == 0 && (s.drafts > 0 || awaitsDrafts)
 		s.Slots = max(s.Slots, min(s.drafts, 1))
 		if s.Slots > 0 {
@@ -424,9 +425,9 @@ func (d *Division) foothold(at record.Moment) foothold {
 	return h
 }
 
-// mustLeave reports whether the loop must give way to other work. During a stretch, that is so if other
-// work has its turn on any worker with drafts. Between two stretches, other work must have its turn on
-// all sites.
+// mustLeave reports whether the loop must give way to other work. During a store interval, that is
+// so if other work has its turn on any worker with drafts. Between two store intervals, other work
+// must have its turn on all sites.
 func (d *Division) mustLeave() bool {
 	if d.limit != 0 || len(d.sites) == 0 {
 		return false
@@ -435,15 +436,15 @@ func (d *Division) mustLeave() bool {
 		return true
 	}
 	isGivenUp := func(s *site) bool { return s.Usable == 0 && (s.Share == 0 || s.outranked) }
-	if d.loop.Stretch.IsOpen() {
+	if d.loop.StoreInterval.IsOpen() {
 		return slices.ContainsFunc(d.sites, func(s *site) bool { return s.drafts > 0 && isGivenUp(s) })
 	}
 	return !slices.ContainsFunc(d.sites, func(s *site) bool { return !isGivenUp(s) })
 }
 
-// Members can move only between two stretches. So each stretch begins by giving its members their
-// holders, in proportion to the usable slots of the seats. Most messages go to a neighbour in the
-// group, so each worker gets a block of positions.
+// Members can move only between two store intervals. So each interval begins by giving its members
+// their holders, in proportion to the usable slots of the seats. Most messages go to a neighbour in
+// the group, so each worker gets a block of positions.
 //
 // New blocks would move about half of the members whenever a worker comes or goes. So the loop first
 // tries to repair the present layout, which moves only the members that some worker has too many:
@@ -454,12 +455,12 @@ func (d *Division) mustLeave() bool {
 //
 // It takes new blocks only if the repair would part too many neighbours.
 //
-// A worker that joins during a stretch, or that other work leaves, would idle until the next store.
-// So the loop stores early if a new layout would shorten its rounds.
+// A worker that joins during a store interval, or that other work leaves, would idle until the next
+// store. So the loop stores early if a new layout would shorten its rounds.
 
 const (
-	// SpreadAfter is the age from which a stretch ends for a better layout. It limits the stores that a
-	// series of new workers or of short visitors can cause.
+	// SpreadAfter is the age from which a store interval ends for a better layout. It limits the
+	// stores that a series of new workers or of short visitors can cause.
 	SpreadAfter = 30 * record.Second
 	// repayingFactor decides when large members are worth moving. The loop must use the new layout at
 	// least so many times as long as the move takes.
@@ -482,11 +483,11 @@ func (d *Division) canLayOut() bool {
 	return slices.ContainsFunc(d.sites, isUsable) && !slices.ContainsFunc(d.sites, isPartial)
 }
 
-// gainsFromLayout reports whether a new layout would shorten the rounds of an open stretch. Members
-// that wait for a slot in the first round may move to faster workers. So an uneven layout counts only
-// if it leaves a slot unused, or doubles the rounds.
+// gainsFromLayout reports whether a new layout would shorten the rounds of an open store interval.
+// Members that wait for a slot in the first round may move to faster workers. So an uneven layout
+// counts only if it leaves a slot unused, or doubles the rounds.
 func (d *Division) gainsFromLayout() bool {
-	if !d.loop.Stretch.IsOpen() || d.strayed || !d.canLayOut() {
+	if !d.loop.StoreInterval.IsOpen() || d.strayed || !d.canLayOut() {
 		return false
 	}
 	usable := func(s *site) int { return s.Usable }
@@ -495,7 +496,7 @@ func (d *Division) gainsFromLayout() bool {
 	return best < present && (hasUnusedSlot || 2*best <= present)
 }
 
-// spreadDelay returns the age from which the stretch of a loop ends for a better layout.
+// spreadDelay returns the age from which the store interval of a loop ends for a better layout.
 func (f *Footholds) spreadDelay(x *Step) int64 {
 	return max(SpreadAfter, repayingFactor*resources.MoveCost(f.largeBytes(x)/int64(len(x.Group))))
 }
@@ -510,14 +511,15 @@ func (f *Footholds) largeBytes(x *Step) (bytes int64) {
 	return bytes
 }
 
-// PrepareStretch reviews a loop whose next round could begin a stretch. It returns nil for other loops.
-func (f *Footholds) PrepareStretch(x *Step, at record.Moment) *Division {
-	if x.Stretch.Every == 0 || !x.Stretch.Proven {
+// PrepareStoreInterval reviews a loop whose next round could begin a store interval. It returns nil
+// for other loops.
+func (f *Footholds) PrepareStoreInterval(x *Step, at record.Moment) *Division {
+	if x.StoreInterval.Every == 0 || !x.StoreInterval.Proven {
 		return nil
 	}
 	defer f.leaveLimitToOthers(x, at)
 	if !f.mayKeep(x, at) {
-		if at.Level >= since.FirmAnchors { // the wish of the last stretch is void
+		if at.Level >= since.FirmAnchors { // the wish of the last store interval is void
 			f.release(x)
 		}
 		return nil
@@ -527,9 +529,10 @@ func (f *Footholds) PrepareStretch(x *Step, at record.Moment) *Division {
 	return d
 }
 
-// LayOut gives the members their holders, if a stretch has begun. d is the result of PrepareStretch.
+// LayOut gives the members their holders, if a store interval has begun. d is the result of
+// PrepareStoreInterval.
 func (f *Footholds) LayOut(d *Division, at record.Moment) {
-	if d == nil || !d.loop.Stretch.IsOpen() || !d.canLayOut() {
+	if d == nil || !d.loop.StoreInterval.IsOpen() || !d.canLayOut() {
 		return
 	}
 	x := d.loop
@@ -549,7 +552,7 @@ func (f *Footholds) LayOut(d *Division, at record.Moment) {
 // move only if the last round has sent messages, and enough rounds are left.
 func (f *Footholds) blocksRepayMoves(x *Step, workers int) bool {
 	bytes := f.largeBytes(x)
-	rounds := repayingFactor * resources.MoveCost(bytes/int64(workers)) / max(x.Stretch.Pace.Round, 1)
+	rounds := repayingFactor * resources.MoveCost(bytes/int64(workers)) / max(x.StoreInterval.Pace.Round, 1)
 	return bytes == 0 || (x.Superstep > 0 && uint64(rounds) <= x.Rounds-x.Done)
 }
 
@@ -630,8 +633,9 @@ func blocksOf(quotas []int) (homes layout) {
 	return homes
 }
 
-// beginsDraftOnHolder reports whether the first task of a member in a stretch waits for its holder.
-// A worker returns a task that waits for too long, and after MaxStays returns any worker can take it.
+// beginsDraftOnHolder reports whether the first task of a member in a store interval waits for its
+// holder. A worker returns a task that waits for too long, and after MaxStays returns any worker
+// can take it.
 func (x *Step) beginsDraftOnHolder(t *record.Task, prefer *placement.Preference) bool {
 	h := prefer.Holder
 	if h == nil || prefer.Alone || t.Attempt >= namespaces.MaxStays {

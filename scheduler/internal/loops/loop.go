@@ -27,7 +27,7 @@ func (x *Step) StopsAfterRound() bool { return x.Stopping && !x.IsCatchingUp() }
 func (l *Store) StoreRounds(x *Step, done uint64, at record.Moment) {
 	x.Done = done
 	l.JournalStored(x, done, at.Level)
-	if h := &x.Stretch; h.Every != 0 {
+	if h := &x.StoreInterval; h.Every != 0 {
 		h.StoredAt, h.Proven = at.Now, true
 	}
 }
@@ -54,7 +54,7 @@ func (x *Step) NextSuperstep(level uint64) uint64 {
 }
 
 func (x *Step) BeginRound(at record.Moment) {
-	x.Stretch.StartClock(at)
+	x.StoreInterval.StartClock(at)
 	x.Round++
 	x.resetRound()
 }
@@ -63,15 +63,16 @@ func (x *Step) BeginRound(at record.Moment) {
 func (x *Step) resetRound() {
 	x.Created, x.Superstep, x.Resumed = 0, 0, 0
 	if x.Failed == 0 {
-		x.Stretch.FailedRound = 0
+		x.StoreInterval.FailedRound = 0
 	}
 	for i := range x.Members {
 		x.Members[i] &^= memberVoted
 	}
 }
 
-// MayCreatePart records the result of checking a part, and reports whether it is OK. A stretch cannot
-// wait for a repair, so a lasting refusal drops it. The loop then fails in an ordinary round.
+// MayCreatePart records the result of checking a part, and reports whether it is OK. A store
+// interval cannot wait for a repair, so a lasting refusal drops it. The loop then fails in an
+// ordinary round.
 func (l *Store) MayCreatePart(x *Step, r record.Result, now int64) bool {
 	x.Refusal = r.Detail
 	if r.Code == record.OK {
@@ -79,7 +80,7 @@ func (l *Store) MayCreatePart(x *Step, r record.Result, now int64) bool {
 	}
 	x.Refused = !r.Passing
 	if x.Refused {
-		l.LoseStretch(x, r.Detail, now)
+		l.LoseStoreInterval(x, r.Detail, now)
 	}
 	return false
 }
@@ -110,8 +111,8 @@ func (x *Step) LendRetries(t *record.Task, level uint64) {
 
 // WithLevel adds the feature level that a worker needs for the tasks of a loop.
 func (x *Step) WithLevel(needs []string) []string {
-	if x.Stretch.Every != 0 || x.Stretch.IsOpen() {
-		return kinds.WithLevel(needs, since.StoredStretches)
+	if x.StoreInterval.Every != 0 || x.StoreInterval.IsOpen() {
+		return kinds.WithLevel(needs, since.StoredIntervals)
 	}
 	return kinds.WithLevel(needs, since.RecordedSteps)
 }
@@ -131,10 +132,11 @@ func (l *Store) CountVote(t *record.Task, c *record.Complete) {
 // each other for ever, or no worker has the label that the parts need. From the level CutRounds on, the
 // loop gives such a round up. It does so by itself if the round lacks a worker, and otherwise for CutRound.
 //
-// Suppose that round 8 cannot end. In a stretch, the loop drops that round, catches up to round 7, and
-// is then stopped. So is a loop whose ordinary round 8 has not started. Otherwise some namespaces may
-// already show round 8. The loop then cancels the tasks of that round, also those that arise meanwhile,
-// and has failed. A client could not do that, because a message has ended long before its ID arrives.
+// Suppose that round 8 cannot end. In a store interval, the loop drops that round, catches up to
+// round 7, and is then stopped. So is a loop whose ordinary round 8 has not started. Otherwise some
+// namespaces may already show round 8. The loop then cancels the tasks of that round, also those
+// that arise meanwhile, and has failed. A client could not do that, because a message has ended
+// long before its ID arrives.
 
 // cut is the order to give up a round. It is zero while there is none.
 type cut struct {
@@ -158,20 +160,20 @@ func (x *Step) OrderCut(at int64) {
 // Stop lets a loop begin no new round. It still catches up, because those rounds had finished.
 func (x *Step) Stop() {
 	x.Stopping = true
-	if x.Created == 0 && x.Round > x.Done && x.Stretch.Phase == record.Closed { // the round still waits for its first part
+	if x.Created == 0 && x.Round > x.Done && x.StoreInterval.Phase == record.Closed { // the round still waits for its first part
 		x.Round, x.Refusal, x.Refused = x.Done, "", false
 	}
 }
 
 // isInRound reports whether a loop has begun a round that it has neither completed nor dropped.
 func (x *Step) isInRound() bool {
-	isDropping := x.Stretch.Phase == record.Lost || x.Stretch.Phase == record.Discarding
+	isDropping := x.StoreInterval.Phase == record.Lost || x.StoreInterval.Phase == record.Discarding
 	return x.Round > x.Done && !isDropping && !x.Ending && !x.Undone
 }
 
 // HasUnstoredRounds reports whether only the drafts of a loop have some of its complete rounds.
 func (x *Step) HasUnstoredRounds() bool {
-	return x.Stretch.Phase == record.Storing || (x.Stretch.Phase == record.Drafting && x.Round > x.Done+1)
+	return x.StoreInterval.Phase == record.Storing || (x.StoreInterval.Phase == record.Drafting && x.Round > x.Done+1)
 }
 
 // CutAllowed refuses to cut a round if the loop could not store the rounds before it.
@@ -197,7 +199,7 @@ func (r *RoundCutter) FollowStop(x *Step, at record.Moment) {
 	if !r.lacksWorker(x, at) || r.dropIfHarmless(x, at) {
 		return
 	}
-	if x.Stretch.Phase == record.Closed && !x.Shared {
+	if x.StoreInterval.Phase == record.Closed && !x.Shared {
 		x.OrderCut(at.Now)
 	}
 }
@@ -235,15 +237,15 @@ func (r *RoundCutter) lacksWorker(x *Step, at record.Moment) bool {
 // dropIfHarmless returns a loop to its stored round if that loses no complete round, and leaves nothing
 // of the present one. It reports whether it has done that.
 func (r *RoundCutter) dropIfHarmless(x *Step, at record.Moment) bool {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	switch {
 	case r.DraftsOn(x, nil) > 0:
-		r.Steps.LoseStretch(x, "a worker with some of its namespaces was lost", at.Now)
+		r.Steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost", at.Now)
 	case h.Phase == record.Drafting && !x.HasUnstoredRounds():
-		r.Steps.AbandonStretch(x, at.Now)
+		r.Steps.AbandonStoreInterval(x, at.Now)
 	case h.Phase == record.Closed && r.isUntouched(x):
 		r.Counters.Order++
-		h.Number = r.Counters.Order // the round goes like a stretch without drafts, so its parts get new IDs
+		h.Number = r.Counters.Order // the round goes like a store interval without drafts, so its parts get new IDs
 		h.Enter(record.Discarding)
 		r.Steps.Changed(x, at.Now)
 	default:
@@ -265,7 +267,7 @@ func (r *RoundCutter) isUntouched(x *Step) bool {
 // The cut waits for a store, which only keeps finished work. It also waits for a fast-path run,
 // whose present round the state does not know. The leader ends a fast-path run soon after a stop.
 func (r *RoundCutter) AdvanceCut(x *Step, at record.Moment) (mustCancel bool) {
-	switch h := &x.Stretch; {
+	switch h := &x.StoreInterval; {
 	case !x.Cut.IsOrdered():
 		return false
 	case r.isCutOver(x):
@@ -274,7 +276,7 @@ func (r *RoundCutter) AdvanceCut(x *Step, at record.Moment) (mustCancel bool) {
 	case r.dropIfHarmless(x, at):
 	case h.Phase == record.Drafting:
 		h.CatchUp.Last, h.CatchUp.Setbacks = x.Round-1, 0
-		r.Steps.AbandonStretch(x, at.Now)
+		r.Steps.AbandonStoreInterval(x, at.Now)
 	default:
 		return true
 	}

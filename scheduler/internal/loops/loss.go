@@ -9,18 +9,18 @@ import (
 	"farm/scheduler/since"
 )
 
-// A stretch that lacks one draft is worthless, because the other members have sent to it and received from
-// it. So a loss drops all tasks, votes and deltas of the stretch, and the loop continues after its stored
-// round. Each loss halves the interval, and each store doubles it again.
+// A store interval that lacks one draft is worthless, because the other members have sent to it and
+// received from it. So a loss drops all tasks, votes and deltas of the interval, and the loop
+// continues after its stored round. Each loss halves the interval, and each store doubles it again.
 //
-// A task that fails drops the stretch too, see loss.go.
+// A task that fails drops the store interval too, see loss.go.
 
 // maxLossCause is the greatest length of losses.LastLoss in characters.
 const maxLossCause = 300
 
 // SuffixOf returns the number at the end of the IDs of a round's parts.
 func (x *Step) SuffixOf(round uint64) uint64 {
-	switch h := &x.Stretch; {
+	switch h := &x.StoreInterval; {
 	case h.Suffix == 0:
 		return x.Serial
 	case round <= h.RenamedAfter:
@@ -30,9 +30,9 @@ func (x *Step) SuffixOf(round uint64) uint64 {
 	}
 }
 
-// LoseStretch lets a loop repeat the rounds of its stretch.
-func (l *Store) LoseStretch(x *Step, cause string, now int64) {
-	h := &x.Stretch
+// LoseStoreInterval lets a loop repeat the rounds of its store interval.
+func (l *Store) LoseStoreInterval(x *Step, cause string, now int64) {
+	h := &x.StoreInterval
 	if !h.CanBeLost() {
 		return
 	}
@@ -40,34 +40,36 @@ func (l *Store) LoseStretch(x *Step, cause string, now int64) {
 	h.InRow++
 	h.Halvings = min(h.Halvings+1, record.MaxHalvings)
 	h.LastLoss = fmt.Sprintf("%.*s", maxLossCause, cause)
-	l.AbandonStretch(x, now)
+	l.AbandonStoreInterval(x, now)
 }
 
-// AbandonStretch lets advanceStep drop the stretch of a loop, unless there is none or its store is decided.
-func (l *Store) AbandonStretch(x *Step, now int64) {
-	if x.Stretch.CanBeLost() {
-		x.Stretch.Enter(record.Lost)
+// AbandonStoreInterval lets advanceStep drop the store interval of a loop, unless there is none or
+// its store is decided.
+func (l *Store) AbandonStoreInterval(x *Step, now int64) {
+	if x.StoreInterval.CanBeLost() {
+		x.StoreInterval.Enter(record.Lost)
 		l.Changed(x, now)
 	}
 }
 
-// IsDropped reports whether a live task belongs to a lost stretch. It must not run on the committed items.
+// IsDropped reports whether a live task belongs to a lost store interval. It must not run on the
+// committed items.
 func (l *Store) IsDropped(t *record.Task) bool {
 	x := l.Of(t)
-	return x != nil && (x.Stretch.Phase == record.Lost || x.Stretch.Phase == record.Discarding)
+	return x != nil && (x.StoreInterval.Phase == record.Lost || x.StoreInterval.Phase == record.Discarding)
 }
 
-// DropSpoilt gives up a stretch that cannot take the report of one of its tasks, and reports whether it has.
-// checked is the result of the report's checks.
+// DropSpoilt gives up a store interval that cannot take the report of one of its tasks, and reports
+// whether it has. checked is the result of the report's checks.
 func (d *DraftHolders) DropSpoilt(x *Step, t *record.Task, c *record.Complete, checked record.Result, at record.Moment) bool {
-	hasRunCode := at.Level >= since.DefaultStretches && !x.IsStoreTask(t)
+	hasRunCode := at.Level >= since.DefaultStoreIntervals && !x.IsStoreTask(t)
 	hasRetry := c.Status == record.Failure && checked.Code == record.OK && t.Retries > 0 && !t.Cancelling
 	switch {
-	case hasRunCode && d.outgrowsStretch(x, t, c, d.Namespaces.Get(t.Namespace)):
+	case hasRunCode && d.outgrowsStoreInterval(x, t, c, d.Namespaces.Get(t.Namespace)):
 		d.Steps.RepeatRound(x, record.MaxRounds, at.Now)
 		return true
 	case hasRunCode && hasRetry:
-		d.Steps.retryInStretch(x, t, c, at.Now)
+		d.Steps.retryInStoreInterval(x, t, c, at.Now)
 		return true
 	}
 	cause := x.lossInReport(t, c, checked)
@@ -77,15 +79,15 @@ func (d *DraftHolders) DropSpoilt(x *Step, t *record.Task, c *record.Complete, c
 	if hasRunCode && c.Status == record.DraftLost { // the round may be to blame, for example if it needs too much memory
 		x.catchUpToRound(x.Round)
 	}
-	d.Steps.LoseStretch(x, cause, at.Now)
+	d.Steps.LoseStoreInterval(x, cause, at.Now)
 	return true
 }
 
-// lossInReport returns the cause for which the report of a task in a stretch is a loss, or "".
-// checked is the result of the report's checks.
+// lossInReport returns the cause for which the report of a task in a store interval is a loss, or
+// "". checked is the result of the report's checks.
 func (x *Step) lossInReport(t *record.Task, c *record.Complete, checked record.Result) string {
-	h := &x.Stretch
-	continuesDraft := c.Stretch == h.Number && c.Draft == h.Drafts[x.Positions[t.Namespace]]
+	h := &x.StoreInterval
+	continuesDraft := c.StoreInterval == h.Number && c.Draft == h.Drafts[x.Positions[t.Namespace]]
 	if cause := x.lossAroundFastPath(t, c, checked); cause != "" {
 		return cause
 	}
@@ -102,10 +104,10 @@ func (x *Step) lossInReport(t *record.Task, c *record.Complete, checked record.R
 	return ""
 }
 
-// usesRetry reports whether a task that fails has a retry left, and counts it. The task does not outlive
-// its stretch, so all failures of one round share the count.
+// usesRetry reports whether a task that fails has a retry left, and counts it. The task does not
+// outlive its store interval, so all failures of one round share the count.
 func (x *Step) usesRetry(t *record.Task) bool {
-	h := &x.Stretch
+	h := &x.StoreInterval
 	if h.RetriedRound != x.Round {
 		h.RetriedRound, h.Retries = x.Round, 0
 	}
@@ -116,27 +118,27 @@ func (x *Step) usesRetry(t *record.Task) bool {
 	return true
 }
 
-// LeaveStretch follows the end of a task in a loop, before leaveStep counts it.
-func (l *Store) LeaveStretch(x *Step, t *record.Task, at record.Moment) {
-	h := &x.Stretch
+// LeaveStoreInterval follows the end of a task in a loop, before leaveStep counts it.
+func (l *Store) LeaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
+	h := &x.StoreInterval
 	switch {
 	case x.IsStoreTask(t) && t.State == record.Succeeded:
 		t.Link().Void = true
 	case x.IsStoreTask(t):
 		t.Link().Void = true
-		l.LoseStretch(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled", at.Now)
+		l.LoseStoreInterval(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled", at.Now)
 	case l.IsDropped(t), x.OpensFastPath(t) && t.State == record.Succeeded:
 		t.Link().Void = true
 	case t.State != record.Succeeded && h.CanBeLost():
-		l.failInStretch(x, t, at)
+		l.failInStoreInterval(x, t, at)
 	case t.State == record.Failed && h.CatchUp.IsSkipped && x.ContinuesFailure(t):
 		t.Link().Void, h.CatchUp.IsSkipped = true, false
 	}
 }
 
-// A task that fails has spoilt its draft, and with it the stretch. From the level DefaultStretches on, the
-// loop then catches up: it computes the rounds before the failure again, and stores them. So the members
-// show what they would show after ordinary rounds.
+// A task that fails has spoilt its draft, and with it the store interval. From the level
+// DefaultStoreIntervals on, the loop then catches up: it computes the rounds before the failure
+// again, and stores them. So the members show what they would show after ordinary rounds.
 //
 // Suppose that the last store has round 10, and a task fails in round 17. That task stays as the failure of
 // the loop, because random code might not fail again. The loop repeats the rounds 11 to 16, and only then
@@ -146,9 +148,11 @@ func (l *Store) LeaveStretch(x *Step, t *record.Task, at record.Moment) {
 // setback halves the rounds up to the next store, and the loop gives up when a single round keeps failing.
 
 const (
-	// RoundsAfterFailure is the number of ordinary rounds after a failed attempt. In these, a retry costs one task and no stretch.
+	// RoundsAfterFailure is the number of ordinary rounds after a failed attempt. In these, a retry
+	// costs one task and no store interval.
 	RoundsAfterFailure = 10
-	// triesOfRound is 1 << the number of further setbacks after which a loop gives up a stretch of one round.
+	// triesOfRound is 1 << the number of further setbacks after which a loop gives up a store
+	// interval of one round.
 	triesOfRound = 1 << 3
 )
 
@@ -157,35 +161,35 @@ func readCatchUp(r *wire.Reader) record.Recovery {
 		InPart: r.Bool(), UsesRetry: r.Bool(), IsSkipped: r.Bool()}
 }
 
-func (x *Step) IsCatchingUp() bool { return x.Stretch.CatchUp.Last > x.Done }
+func (x *Step) IsCatchingUp() bool { return x.StoreInterval.CatchUp.Last > x.Done }
 
 // ReachedRound returns the newest round that a loop has begun, even if it has gone back to catch up.
 func (x *Step) ReachedRound(level uint64) uint64 {
-	if level >= since.DefaultStretches && x.Failed > 0 {
-		return max(x.Round, x.Stretch.FailedRound)
+	if level >= since.DefaultStoreIntervals && x.Failed > 0 {
+		return max(x.Round, x.StoreInterval.FailedRound)
 	}
-	return max(x.Round, x.Stretch.CatchUp.Last)
+	return max(x.Round, x.StoreInterval.CatchUp.Last)
 }
 
 // defersFailure reports whether a loop catches up before its failure counts.
 func (x *Step) defersFailure() bool {
-	return x.IsCatchingUp() && x.Stretch.FailedRound != 0 && x.Failed == 1
+	return x.IsCatchingUp() && x.StoreInterval.FailedRound != 0 && x.Failed == 1
 }
 
-// LastOfStretch returns the round with which the open stretch ends at the latest.
-func (x *Step) LastOfStretch() uint64 {
+// LastOfStoreInterval returns the round with which the open store interval ends at the latest.
+func (x *Step) LastOfStoreInterval() uint64 {
 	if !x.IsCatchingUp() {
 		return x.Rounds
 	}
-	c := &x.Stretch.CatchUp
+	c := &x.StoreInterval.CatchUp
 	return min(x.Rounds, x.Done+max((c.Last-x.Done)>>c.Setbacks, 1))
 }
 
-// catchUpToRound plans the rounds after the end of a stretch whose present round is spoilt. That round and
-// those up to ordinaryUntil will be ordinary ones.
+// catchUpToRound plans the rounds after the end of a store interval whose present round is spoilt.
+// That round and those up to ordinaryUntil will be ordinary ones.
 func (x *Step) catchUpToRound(ordinaryUntil uint64) {
-	c := &x.Stretch.CatchUp
-	if x.Stretch.FailedRound == 0 {
+	c := &x.StoreInterval.CatchUp
+	if x.StoreInterval.FailedRound == 0 {
 		c.Last, c.Setbacks = x.Round-1, 0
 		c.RestUntil(ordinaryUntil)
 		return
@@ -196,34 +200,36 @@ func (x *Step) catchUpToRound(ordinaryUntil uint64) {
 	}
 }
 
-// RepeatRound drops a stretch whose present round must run as an ordinary one. That is no loss.
+// RepeatRound drops a store interval whose present round must run as an ordinary one. That is no
+// loss.
 func (l *Store) RepeatRound(x *Step, ordinaryUntil uint64, now int64) {
 	x.catchUpToRound(ordinaryUntil)
-	l.AbandonStretch(x, now)
+	l.AbandonStoreInterval(x, now)
 }
 
-// rememberFailure records the task that has spoilt a stretch.
+// rememberFailure records the task that has spoilt a store interval.
 func (x *Step) rememberFailure(t *record.Task, usesRetry bool) {
-	c := &x.Stretch.CatchUp
-	standsForMessage := x.ReportsFastPath(t) && x.Stretch.FastPath.Superstep > 0
+	c := &x.StoreInterval.CatchUp
+	standsForMessage := x.ReportsFastPath(t) && x.StoreInterval.FastPath.Superstep > 0
 	c.Round, c.Position, c.InPart = x.Round, uint64(x.Positions[t.Namespace]), t.IsPart() && !standsForMessage
 	c.UsesRetry, c.IsSkipped = usesRetry, false
 }
 
-// retryInStretch follows the failure of a task that has a retry left. An attempt with a checkpoint
-// repeats without using that retry, because the checkpoint goes with its task.
-func (l *Store) retryInStretch(x *Step, t *record.Task, c *record.Complete, now int64) {
-	if x.Stretch.FailedRound == 0 && !c.Undraftable {
+// retryInStoreInterval follows the failure of a task that has a retry left. An attempt with a
+// checkpoint repeats without using that retry, because the checkpoint goes with its task.
+func (l *Store) retryInStoreInterval(x *Step, t *record.Task, c *record.Complete, now int64) {
+	if x.StoreInterval.FailedRound == 0 && !c.Undraftable {
 		x.rememberFailure(t, true)
 	}
 	l.RepeatRound(x, x.Round+RoundsAfterFailure, now)
 }
 
-// failInStretch follows the end of a task in a stretch that has failed for good, or was cancelled.
-func (l *Store) failInStretch(x *Step, t *record.Task, at record.Moment) {
-	h := &x.Stretch
+// failInStoreInterval follows the end of a task in a store interval that has failed for good, or
+// was cancelled.
+func (l *Store) failInStoreInterval(x *Step, t *record.Task, at record.Moment) {
+	h := &x.StoreInterval
 	switch {
-	case at.Level < since.DefaultStretches:
+	case at.Level < since.DefaultStoreIntervals:
 		h.FailedRound = x.Round
 	case h.FailedRound == 0:
 		x.catchUpToRound(x.Round)
@@ -236,36 +242,38 @@ func (l *Store) failInStretch(x *Step, t *record.Task, at record.Moment) {
 		t.Link().Void = true
 		x.catchUpToRound(x.Round)
 	}
-	l.AbandonStretch(x, at.Now)
+	l.AbandonStoreInterval(x, at.Now)
 }
 
-// ContinuesFailure reports whether a task of a loop, which can be nil, may take the place of the one that has spoilt a stretch.
+// ContinuesFailure reports whether a task of a loop, which can be nil, may take the place of the
+// one that has spoilt a store interval.
 func (x *Step) ContinuesFailure(t *record.Task) bool {
-	if x == nil || x.Stretch.CatchUp.Round == 0 || x.Stretch.IsOpen() {
+	if x == nil || x.StoreInterval.CatchUp.Round == 0 || x.StoreInterval.IsOpen() {
 		return false
 	}
-	c := &x.Stretch.CatchUp
+	c := &x.StoreInterval.CatchUp
 	return c.Round == x.Round && x.Group[c.Position] == t.Namespace && c.InPart == t.IsPart()
 }
 
-// TakeUsedRetries returns the number of retries that a failed task has used in a dropped stretch.
+// TakeUsedRetries returns the number of retries that a failed task has used in a dropped store
+// interval.
 func (l *Store) TakeUsedRetries(t *record.Task) uint32 {
 	x := l.Of(t)
-	if !x.ContinuesFailure(t) || !x.Stretch.CatchUp.UsesRetry {
+	if !x.ContinuesFailure(t) || !x.StoreInterval.CatchUp.UsesRetry {
 		return 0
 	}
-	x.Stretch.CatchUp.UsesRetry = false
+	x.StoreInterval.CatchUp.UsesRetry = false
 	l.Touch(x)
 	return 1
 }
 
-// IsSpoilt reports whether a finished task has failed in a stretch that was dropped. An ordinary round
-// can fail too while the loop catches up.
+// IsSpoilt reports whether a finished task has failed in a store interval that was dropped. An
+// ordinary round can fail too while the loop catches up.
 func (l *Store) IsSpoilt(t *record.Task) bool {
 	if !t.StallsLoop() {
 		return false
 	}
-	h := &l.Of(t).Stretch
+	h := &l.Of(t).StoreInterval
 	return h.FailedRound != 0 && (h.Phase != record.Closed || t.Link().Sent < h.Suffix)
 }
 
@@ -274,7 +282,7 @@ func (l *Store) StandsForMessage(t *record.Task) bool {
 	if !l.IsSpoilt(t) {
 		return false
 	}
-	h := &l.Of(t).Stretch
+	h := &l.Of(t).StoreInterval
 	return t.State == record.Failed && h.CatchUp.Round == h.FailedRound && !h.CatchUp.InPart
 }
 
@@ -284,21 +292,23 @@ func (l *Store) RecordShortage(t *record.Task, c *record.Complete, at record.Mom
 		return
 	}
 	x := l.Of(t)
-	if x == nil || x.Stretch.Every == 0 {
+	if x == nil || x.StoreInterval.Every == 0 {
 		return
 	}
-	x.Stretch.BeginShortage(fmt.Sprintf("worker %s lacks memory: %.*s", t.Worker, maxLossCause, c.Shortage))
+	x.StoreInterval.BeginShortage(fmt.Sprintf("worker %s lacks memory: %.*s", t.Worker, maxLossCause, c.Shortage))
 	l.Changed(x, at.Now)
 }
 
-// NamesStretchOn reports whether an awaited attempt stands for a stretch that needs the worker.
-func (d *DraftHolders) NamesStretchOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
+// NamesStoreIntervalOn reports whether an awaited attempt stands for a store interval that needs
+// the worker.
+func (d *DraftHolders) NamesStoreIntervalOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
 	x := d.Steps.Open[a.Task]
-	return level >= since.AwaitedStretches && a.Number == 0 && x != nil && d.DraftsOn(x, w) > 0
+	return level >= since.AwaitedStoreIntervals && a.Number == 0 && x != nil && d.DraftsOn(x, w) > 0
 }
 
-// WaitForStretch returns the wait for the stretch of a loop on a silent worker, or nil. x can be nil.
-func WaitForStretch(w *record.Worker, x *Step) *record.AwaitedAttempt {
+// WaitForStoreInterval returns the wait for the store interval of a loop on a silent worker, or
+// nil. x can be nil.
+func WaitForStoreInterval(w *record.Worker, x *Step) *record.AwaitedAttempt {
 	i := slices.IndexFunc(w.Awaited, func(a record.AwaitedAttempt) bool { return x != nil && a.AttemptRef == record.AttemptRef{Task: x.ID} })
 	if i < 0 {
 		return nil

@@ -24,15 +24,15 @@ import (
 //	the same priority    its share of the slots
 //	any priority         an anchor: one slot on each worker with its drafts, until it has stored them
 //
-// The foothold belongs to the loop, and not to its tasks. It is stored, and changes only in a review:
-// a few times a second, and before each stretch.
+// The foothold belongs to the loop, and not to its tasks. It is stored, and changes only in a
+// review: a few times a second, and before each store interval.
 //
 // No rule asks what a loop waits for. A loop that has run nothing for FootholdPatience keeps only its
 // anchors, until one of its tasks runs again. So other kept slots can delay work, but never block it.
 //
 //	layout.go  a review finds the workers that suit the loop
 //	layout.go   and divides their slots
-//	layout.go  a stretch lays its members out on the seats
+//	layout.go  a store interval lays its members out on the seats
 //	reservation.go  the anchors outlast all of this
 //	internal/placement        keep.go keeps other tasks from the seats
 
@@ -56,7 +56,7 @@ type foothold struct {
 	each     resources.Amounts // what a part asks for
 	Seats    []Seat            // by the ID of their worker
 
-	mustLeave bool  // other work has its turn in a slot that the stretch needs
+	mustLeave bool  // other work has its turn in a slot that the store interval needs
 	spreadAt  int64 // log time from which a new layout is worth a store, or 0
 
 	crowded    bool // as in placement.Keep, like crowdSlots
@@ -224,7 +224,7 @@ func (f *Footholds) FollowCommand(c record.Command, at record.Moment) {
 // isUnderWay reports whether a loop has seats, or could get some. The parts of its first round wait
 // like single tasks, so all of them must have started.
 func (f *Footholds) isUnderWay(x *Step) bool {
-	if len(x.Foothold.Seats) > 0 || x.Stretch.IsIn(record.OnFastPath) {
+	if len(x.Foothold.Seats) > 0 || x.StoreInterval.IsIn(record.OnFastPath) {
 		return true
 	}
 	used := f.Placement.UsedBy(x.AsTenant())
@@ -283,7 +283,7 @@ func (f *Footholds) review(x *Step, at record.Moment) {
 		x.Foothold.idleSince = idleSince
 	default:
 		f.keepOnlyAnchors(x, at)
-		x.Foothold.mustLeave = x.Foothold.mustLeave || x.Stretch.IsIn(record.OnFastPath)
+		x.Foothold.mustLeave = x.Foothold.mustLeave || x.StoreInterval.IsIn(record.OnFastPath)
 		if x.HoldsAnchors(at.Level) { // its seats are no reason for further patience
 			x.Foothold.idleSince = idleSince
 		}
@@ -296,7 +296,7 @@ func (f *Footholds) Guide(t *record.Task, n *record.Namespace, prefer *placement
 		return
 	}
 	prefer.Loop = f.Steps.lenderOf(t, n)
-	if x := f.Steps.StretchOf(t); x != nil {
+	if x := f.Steps.StoreIntervalOf(t); x != nil {
 		prefer.Bound = f.Steps.HasDraft(t) || x.beginsDraftOnHolder(t, prefer)
 		prefer.Instant = x.IsStoreTask(t) || x.OpensFastPath(t) || x.ReportsFastPath(t)
 	}
@@ -313,20 +313,22 @@ func (f *Footholds) LoopInTheWay(w *record.Worker, t *record.Task) *Step {
 	return nil
 }
 
-// The rounds of a stretch are lost unless its round ends and its store follows, and both need a slot on
-// each worker with a draft. So from the level FirmAnchors on, one rule outranks all others: as long as a
-// draft is open, its anchor holds. No priority takes that slot or its resources, no review gives it up,
-// and no other task takes a place within the limits of the loop's queues.
+// The rounds of a store interval are lost unless its round ends and its store follows, and both
+// need a slot on each worker with a draft. So from the level FirmAnchors on, one rule outranks all
+// others: as long as a draft is open, its anchor holds. No priority takes that slot or its
+// resources, no review gives it up, and no other task takes a place within the limits of the loop's
+// queues.
 //
-// The loop pays for this by leaving. Suppose that an urgent job arrives at a worker with four slots. It
-// gets three at once, and the next review sees that it waits for the fourth. The loop ends its round in
-// that slot and stores. It begins no further stretch there for as long as the job waits.
+// The loop pays for this by leaving. Suppose that an urgent job arrives at a worker with four
+// slots. It gets three at once, and the next review sees that it waits for the fourth. The loop
+// ends its round in that slot and stores. It begins no further store interval there for as long as
+// the job waits.
 //
 // Two loops never share an anchor. If loops outnumber their slots, they run ordinary rounds.
 
 // HoldsAnchors reports whether a loop has drafts, or begins some, that only a store can save.
 func (x *Step) HoldsAnchors(level uint64) bool {
-	return level >= since.FirmAnchors && x.Stretch.CanBeLost()
+	return level >= since.FirmAnchors && x.StoreInterval.CanBeLost()
 }
 
 // anchor adds an anchor to the seat on a worker, which it creates if necessary.
@@ -362,7 +364,7 @@ func (f *Footholds) anchorDrafts(x *Step, h *foothold) {
 
 // FollowAssignment anchors a draft that begins on a worker which the last review has not foreseen.
 func (f *Footholds) FollowAssignment(t *record.Task) {
-	x := f.Steps.StretchOf(t)
+	x := f.Steps.StoreIntervalOf(t)
 	if x == nil || t.State != record.Running || !x.HoldsAnchors(f.Counters.Level) {
 		return
 	}
@@ -372,10 +374,10 @@ func (f *Footholds) FollowAssignment(t *record.Task) {
 	f.set(x, x.Foothold.clone())
 }
 
-// liftAnchors ends the anchors of a loop whose stretch has ended.
+// liftAnchors ends the anchors of a loop whose store interval has ended.
 func (f *Footholds) liftAnchors(x *Step, at record.Moment) {
 	isAnchored := func(s Seat) bool { return s.anchored }
-	if at.Level < since.FirmAnchors || x.Stretch.CanBeLost() || !slices.ContainsFunc(x.Foothold.Seats, isAnchored) {
+	if at.Level < since.FirmAnchors || x.StoreInterval.CanBeLost() || !slices.ContainsFunc(x.Foothold.Seats, isAnchored) {
 		return
 	}
 	h := x.Foothold.clone()
@@ -395,7 +397,7 @@ func (f *Footholds) followLevel() {
 // awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would bring
 // its store nearer, and anchors would block the work for which somebody has paused the queue.
 func (f *Footholds) awaitsResumption(x *Step) bool {
-	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.Stretch.IsIn(record.OnFastPath)
+	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(record.OnFastPath)
 }
 
 // keepOnlyAnchors gives up all other seats of a loop. No share then decides when the loop must leave, so
@@ -446,10 +448,10 @@ func (d *Division) vacateForRivals() {
 	}
 }
 
-// KeepsLimitFrom reports whether a candidate must wait for a store, because it would take a place within
-// a limit that the rest of the stretch needs. The loop then stores after its round.
+// KeepsLimitFrom reports whether a candidate must wait for a store, because it would take a place
+// within a limit that the rest of the store interval needs. The loop then stores after its round.
 func (f *Footholds) KeepsLimitFrom(t *record.Task) (keeps bool) {
-	if len(f.Steps.Members) == 0 || !t.Placing.Limited() || f.Steps.StretchOf(t) != nil {
+	if len(f.Steps.Members) == 0 || !t.Placing.Limited() || f.Steps.StoreIntervalOf(t) != nil {
 		return false
 	}
 	for _, x := range f.Steps.Loops {
@@ -459,8 +461,8 @@ func (f *Footholds) KeepsLimitFrom(t *record.Task) (keeps bool) {
 			continue
 		}
 		keeps = true
-		if x.Stretch.Wanted == record.NoCause {
-			x.Stretch.Wanted = record.ByTurn
+		if x.StoreInterval.Wanted == record.NoCause {
+			x.StoreInterval.Wanted = record.ByTurn
 			f.Steps.Touch(x)
 		}
 	}
@@ -483,7 +485,7 @@ func (f *Footholds) SkipCrowd(t *record.Task) {
 	isInCrowd := func(candidate *placement.Task) bool {
 		t := candidate.Owner.(*record.Task)
 		x := f.Steps.Of(t)
-		return x != nil && x.Foothold.crowded && !x.Stretch.IsOpen() && !t.Suspect(f.Counters.Level)
+		return x != nil && x.Foothold.crowded && !x.StoreInterval.IsOpen() && !t.Suspect(f.Counters.Level)
 	}
 	if isInCrowd(&t.Placing) && t.Placing.IsSkipped() {
 		f.Placement.SkipAlike(&t.Placing, isInCrowd)
@@ -502,10 +504,10 @@ func (l *Store) lenderOf(t *record.Task, n *record.Namespace) placement.Loop {
 	return n.Tasks[len(n.Tasks)-1].Tenant()
 }
 
-// Allowance returns Draft.GuestSlots and Draft.StretchSlots.
-func (d *DraftHolders) Allowance(t *record.Task) (guestSlots, stretchSlots int) {
+// Allowance returns Draft.GuestSlots and Draft.StoreIntervalSlots.
+func (d *DraftHolders) Allowance(t *record.Task) (guestSlots, storeIntervalSlots int) {
 	w := d.Workers.Get(t.Worker)
-	if w == nil || len(d.Steps.Loops) == 0 || d.Steps.StretchOf(t) != nil {
+	if w == nil || len(d.Steps.Loops) == 0 || d.Steps.StoreIntervalOf(t) != nil {
 		return 0, 0
 	}
 	a := w.Place.AllowanceFor(&t.Placing, t.Priority, d.Steps.lenderOf(t, d.Namespaces.Get(t.Home())))

@@ -114,7 +114,7 @@ func (l *Store) addSteered(x *Step) {
 // steer lets a loop order the other work in its group, if its members show a whole round. A second loop in
 // the same namespaces has no such rounds.
 func (g *GroupGate) steer(x *Step, level uint64) {
-	isWhole := x.Round == x.Done || x.Stretch.CanBeLost()
+	isWhole := x.Round == x.Done || x.StoreInterval.CanBeLost()
 	if level < since.SteeredLoops || x.Steering.phase != unsteered || !isWhole {
 		return
 	}
@@ -307,7 +307,7 @@ func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 	willCreate := willBegin || x.ResumeFrom != 0 || (x.LacksParts() && x.Refusal == "")
 	mayWait := x.Admitted == 0 || len(g.Blocked.ByNamespace)+len(g.Latecomers.ByLine) > 0
 	isOwn := func(t *record.Task) bool { return g.Steps.Of(t) == x }
-	if x.Stretch.Phase != record.Closed || willCreate || !mayWait || g.findLine(x, isOwn) {
+	if x.StoreInterval.Phase != record.Closed || willCreate || !mayWait || g.findLine(x, isOwn) {
 		return false, false
 	}
 	isOutside := func(name string) bool { return !x.Has(name) }

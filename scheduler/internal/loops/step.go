@@ -184,7 +184,7 @@ func (x *Step) IsSingle() bool { return len(x.Group) == 1 && !x.IsLoop() }
 // RoundsAt returns the figures of a loop for the receipt at a position.
 func (x *Step) RoundsAt(position int) ledger.Rounds {
 	return ledger.Rounds{Done: x.Done, Place: uint64(position), Members: uint64(len(x.Group)), Agreed: x.Agreed,
-		IsTorn: x.Round > x.Done && !x.Stretch.CanBeLost()}
+		IsTorn: x.Round > x.Done && !x.StoreInterval.CanBeLost()}
 }
 
 func readStepTrace(r *wire.Reader) record.StepTrace {
@@ -277,13 +277,13 @@ type Step struct {
 	Loan  loan           // of a plain step
 
 	StepProgress
-	Members  []MemberFlags // by position
-	Stretch  record.Stretches
-	Foothold foothold
-	exit     exitPlan
-	Cut      cut
-	Steering steering
-	Trace    record.StepTrace
+	Members       []MemberFlags // by position
+	StoreInterval record.StoreIntervals
+	Foothold      foothold
+	exit          exitPlan
+	Cut           cut
+	Steering      steering
+	Trace         record.StepTrace
 
 	// The other fields exist only in an open step, and follow from the records.
 	Positions     map[string]int
@@ -721,7 +721,7 @@ func (d *DraftHolders) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.
 		v.Lost = DescribeLostHolder(name)
 		return
 	}
-	if x.Stretch.Wanted == record.BySlowRound || slices.ContainsFunc(holders, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
+	if x.StoreInterval.Wanted == record.BySlowRound || slices.ContainsFunc(holders, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
 		v.EndsWithRound = true
 	}
 }
@@ -729,7 +729,7 @@ func (d *DraftHolders) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.
 // CountFastPathMembers follows each change of a step. A fast-path run has no tasks, so Worker.Busy
 // needs the number of its members on each worker. No rule reads these numbers.
 func (d *DraftHolders) CountFastPathMembers(x *Step) {
-	if x.fastPathShows == x.Stretch.IsIn(record.OnFastPath) {
+	if x.fastPathShows == x.StoreInterval.IsIn(record.OnFastPath) {
 		return
 	}
 	x.fastPathShows = !x.fastPathShows

@@ -138,7 +138,7 @@ func (l *Store) NeededByLoop(t *record.Task, level uint64) record.Result {
 	const text = `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`
 	switch {
 	case l.StandsForMessage(t):
-	case level < since.SkippedMessages, t.IsPart(), l.IsSpoilt(t) && level >= since.DefaultStretches:
+	case level < since.SkippedMessages, t.IsPart(), l.IsSpoilt(t) && level >= since.DefaultStoreIntervals:
 		return record.Refuse(record.Conflict, text, t.Link().ID, t.ID)
 	case l.IsSpoilt(t):
 		return record.Refuse(record.Conflict, text+"; to lose only this message, first resume the loop without --store-every", t.Link().ID, t.ID)

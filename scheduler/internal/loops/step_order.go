@@ -373,7 +373,7 @@ func (l *Store) CountLatePart(t *record.Task, by int) {
 
 // DescribeLatecomer returns the text of WaitsFor for a latecomer.
 func (f *Latecomers) DescribeLatecomer(t *record.Task, steps *Store) string {
-	if x := steps.StretchBefore(t); x != nil {
+	if x := steps.StoreIntervalBefore(t); x != nil {
 		return "loop " + x.ID + ", which stores its variables after the present round"
 	}
 	if x := steps.RoundBefore(t); x != nil {

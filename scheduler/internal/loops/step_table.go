@@ -49,7 +49,7 @@ type Store struct {
 	Rec     record.Records
 	Open    map[string]*Step
 	Loops   []*Step          // the open loops by their serial
-	Members map[string]*Step // the loops with an open stretch, by the namespaces of their groups
+	Members map[string]*Step // the loops with an open store interval, by the namespaces of their groups
 	Steered map[string]*Step // likewise the loops that order other work, see steering.go
 	PartsIn map[string]int   // live parts of plain steps by their namespace
 	ByWake  heap.Heap[wakingStep]
@@ -107,7 +107,7 @@ func (l *Store) Add(x *Step) {
 	x.expected = len(x.PositionsWith(partExpected))
 	l.index(x)
 	l.SetWake(x, x.Wake)
-	if x.Stretch.IsOpen() {
+	if x.StoreInterval.IsOpen() {
 		l.AddMembers(x)
 	}
 	if x.Steering.phase != unsteered {
@@ -382,7 +382,7 @@ func (x *Step) Record() []byte {
 // Tags of the fields at the end of a step's record. A field that is zero is left out, so earlier
 // releases can read the record of a step that uses nothing new.
 const (
-	tagStretch         = 10
+	tagStoreInterval   = 10
 	tagPace            = 11
 	tagShortage        = 16
 	tagRestart         = 20
@@ -401,14 +401,14 @@ const (
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
 func (x *Step) appendTagged(b []byte) []byte {
-	if x.Stretch.IsUsed() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagStretch), x.Stretch.Append(nil))
+	if x.StoreInterval.IsUsed() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagStoreInterval), x.StoreInterval.Append(nil))
 	}
-	if p := &x.Stretch.Pace; *p != (record.LoopPace{}) {
+	if p := &x.StoreInterval.Pace; *p != (record.LoopPace{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagPace), p.Append(nil))
 	}
-	if x.Stretch.Shortage.Lasts() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagShortage), x.Stretch.Shortage.Append(nil))
+	if x.StoreInterval.Shortage.Lasts() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagShortage), x.StoreInterval.Shortage.Append(nil))
 	}
 	if x.Continued != 0 || x.Interrupted || x.Repaired {
 		value := wire.AppendBool(wire.AppendBool(wire.AppendUint(nil, x.Continued), x.Interrupted), x.Repaired)
@@ -417,22 +417,22 @@ func (x *Step) appendTagged(b []byte) []byte {
 	if x.HadStoreEvery {
 		b = wire.AppendBytes(wire.AppendUint(b, tagHadStoreEvery), nil)
 	}
-	if p := &x.Stretch.FastPath; p.Phase != record.NoFastPath {
+	if p := &x.StoreInterval.FastPath; p.Phase != record.NoFastPath {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFastPath), p.Append(nil))
 	}
-	if r := &x.Stretch.Rest; *r != (record.FastPathBackoff{}) {
+	if r := &x.StoreInterval.Rest; *r != (record.FastPathBackoff{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFastPathBackoff), r.Append(nil))
 	}
 	if x.Foothold.exists() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFoothold), x.Foothold.append(nil))
 	}
-	if c := &x.Stretch.Cadence; *c != (record.Cadence{}) {
+	if c := &x.StoreInterval.Cadence; *c != (record.Cadence{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCadence), c.Append(nil))
 	}
-	if e := &x.Stretch.Withheld; e.Count > 0 {
+	if e := &x.StoreInterval.Withheld; e.Count > 0 {
 		b = wire.AppendBytes(wire.AppendUint(b, tagWithheld), e.Append(nil))
 	}
-	if c := &x.Stretch.CatchUp; *c != (record.Recovery{}) {
+	if c := &x.StoreInterval.CatchUp; *c != (record.Recovery{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.Append(nil))
 	}
 	if x.exit != (exitPlan{}) {
@@ -453,28 +453,28 @@ func (x *Step) appendTagged(b []byte) []byte {
 // readTagged is the opposite of appendTagged for one field.
 func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
 	switch tag {
-	case tagStretch:
-		x.Stretch.Read(value)
+	case tagStoreInterval:
+		x.StoreInterval.Read(value)
 	case tagPace:
-		x.Stretch.Pace = readLoopPace(value)
+		x.StoreInterval.Pace = readLoopPace(value)
 	case tagShortage:
-		x.Stretch.Shortage.Read(value)
+		x.StoreInterval.Shortage.Read(value)
 	case tagRestart:
 		x.Continued, x.Interrupted, x.Repaired = value.Uint(), value.Bool(), value.Bool()
 	case tagHadStoreEvery:
 		x.HadStoreEvery = true
 	case tagFastPath:
-		x.Stretch.FastPath = readFastPath(value)
+		x.StoreInterval.FastPath = readFastPath(value)
 	case tagFastPathBackoff:
-		x.Stretch.Rest = readFastPathBackoff(value)
+		x.StoreInterval.Rest = readFastPathBackoff(value)
 	case tagFoothold:
 		x.Foothold.read(value)
 	case tagCadence:
-		x.Stretch.Cadence = readCadence(value)
+		x.StoreInterval.Cadence = readCadence(value)
 	case tagWithheld:
-		x.Stretch.Withheld = readWithheldEffects(value)
+		x.StoreInterval.Withheld = readWithheldEffects(value)
 	case tagCatchUp:
-		x.Stretch.CatchUp = readCatchUp(value)
+		x.StoreInterval.CatchUp = readCatchUp(value)
 	case tagExit:
 		x.exit = readExitPlan(value)
 	case tagCut:

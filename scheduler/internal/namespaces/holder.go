@@ -158,9 +158,9 @@ func (d *Store) CannotLoad(w *record.Worker, t *record.Task, level uint64) bool 
 // members at once. Nobody waits for a round, and the loop waits for no reader.
 //
 // The history could not serve these readers, because it has only ten versions, and drops large
-// ones. The trail has the content from before the first round. A stretch changes no item until its
-// store, so it needs the copies only for a store that comes between two supersteps, or takes
-// several entries.
+// ones. The trail has the content from before the first round. A store interval changes no item
+// until its store, so it needs the copies only for a store that comes between two supersteps, or
+// takes several entries.
 
 // absentItem stands for an item that did not exist. No record has the format 0.
 const absentItem = "\x00"

@@ -233,7 +233,7 @@ func (b *Book) followFilesOfMessage(t *record.Task) {
 
 // followRound gives a member of a loop its receipt, even if the rounds change nothing there.
 func (b *Book) followRound(n *record.Namespace, part *record.Task, x *loops.Step) {
-	if x.Members[x.Positions[n.Name]]&loops.MemberReceipt != 0 || x.Stretch.IsOpen() {
+	if x.Members[x.Positions[n.Name]]&loops.MemberReceipt != 0 || x.StoreInterval.IsOpen() {
 		return
 	}
 	if key := b.StepKey(x); key != "" && b.findOrFree(n.Name, key) == nil {

@@ -417,7 +417,7 @@ func (p *Replay) restoreRecord(by string, at record.Moment) record.Result {
 	if x.IsLoop() {
 		x.Done, x.Round, x.Created = r.Rounds.Done, r.Rounds.Done, uint64(len(x.Group))
 		x.Rounds, x.Agreed = max(c.Rounds, x.Done), r.Rounds.Agreed
-		x.Stopping, x.Stretch.Cadence.HasDefault = !x.HasSucceeded(), true
+		x.Stopping, x.StoreInterval.Cadence.HasDefault = !x.HasSucceeded(), true
 		x.Task = c.Task.AsStepTask()
 	}
 	for position, r := range p.Receipts {

@@ -313,7 +313,7 @@ func (f *farm) open(c *record.OpenStep) record.Result {
 }
 
 func (f *farm) loop(c command, names []string, resumes bool) error {
-	const anyLosses = 5 // such a limit prevents stretches, which the model of the worker lacks
+	const anyLosses = 5 // such a limit prevents store intervals, which the model of the worker lacks
 	part := &record.Submit{Kind: record.Run, Body: f.body(c.cell), Options: &record.TaskOptions{}}
 	part.Options.FailAfterLosses = anyLosses
 	id := cmp.Or(c.id, f.generatedID())

@@ -2,8 +2,9 @@ package gcpace
 
 import "runtime/debug"
 
-// In a stretch of a loop, a process keeps its changes for many tasks without encoding them. If memory
-// is short, the worker asks it to collect after a task. The process then returns two kinds of garbage:
+// In a store interval of a loop, a process keeps its changes for many tasks without encoding them.
+// If memory is short, the worker asks it to collect after a task. The process then returns two
+// kinds of garbage:
 //
 //   - Unreachable objects, which Go would keep until the heap has doubled.
 //   - Objects that the variables had at the last encoding. The records that find changes refer to them.

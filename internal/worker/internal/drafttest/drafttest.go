@@ -1,4 +1,5 @@
-// Package drafttest leads a real worker through generated stretches of a loop. It is only for tests.
+// Package drafttest leads a real worker through generated store intervals of a loop. It is only for
+// tests.
 //
 // Each task appends a word that no other attempt has to a log in its namespace, and returns the log
 // that it has found. So a process that runs on a dropped draft, or on a part of one, is noticed at once.
@@ -40,14 +41,14 @@ type leader struct {
 	rnd    *rand.Rand
 	name   string
 
-	items              map[string][]byte
-	committed, drafted string // logs
-	version, epoch     uint64
-	stretch, count     uint64
-	serial             uint64
-	needsLoad          bool
-	mayLose            bool // a fault explains a loss in this stretch
-	losses, stores     int
+	items                map[string][]byte
+	committed, drafted   string // logs
+	version, epoch       uint64
+	storeInterval, count uint64
+	serial               uint64
+	needsLoad            bool
+	mayLose              bool // a fault explains a loss in this store interval
+	losses, stores       int
 }
 
 // Run generates so many events in a new namespace, and checks each report.
@@ -65,9 +66,9 @@ func Run(t testing.TB, w Worker, seed uint64, events int) {
 
 func (l *leader) step() {
 	switch n := l.rnd.IntN(40); {
-	case l.stretch == 0:
+	case l.storeInterval == 0:
 		l.runOrdinary()
-		l.beginStretch()
+		l.beginStoreInterval()
 	case n == 0:
 		l.drop()
 	case n == 1:
@@ -76,7 +77,7 @@ func (l *leader) step() {
 		l.worker.Kill()
 		l.mayLose = true
 	case n < 6: // the leader refuses the report
-		c := l.run(Usual, &api.StepPlace{Stretch: l.stretch, Draft: l.count})
+		c := l.run(Usual, &api.StepPlace{Stretch: l.storeInterval, Draft: l.count})
 		l.answer(c, true)
 		l.mayLose = true
 	case n < 8:
@@ -88,14 +89,14 @@ func (l *leader) step() {
 	}
 }
 
-func (l *leader) beginStretch() {
+func (l *leader) beginStoreInterval() {
 	l.serial++
-	l.stretch, l.count = l.serial, 0
+	l.storeInterval, l.count = l.serial, 0
 }
 
 func (l *leader) drop() {
 	l.epoch++
-	l.stretch, l.drafted, l.needsLoad, l.mayLose = 0, l.committed, true, false
+	l.storeInterval, l.drafted, l.needsLoad, l.mayLose = 0, l.committed, true, false
 }
 
 func (l *leader) word() string { return fmt.Sprint(l.serial, " ") }
@@ -151,22 +152,22 @@ func (l *leader) runOrdinary() {
 	l.commit(c)
 }
 
-// isLost drops the stretch after a loss, and checks the place of each other report.
+// isLost drops the store interval after a loss, and checks the place of each other report.
 func (l *leader) isLost(c *api.Complete) bool {
 	if c.Ending == api.Ending_DRAFT_LOST && l.mayLose {
 		l.losses++
 		l.drop()
 		return true
 	}
-	namesDraft := c.Base == l.version && c.Stretch == l.stretch && c.Draft == l.count
+	namesDraft := c.Base == l.version && c.Stretch == l.storeInterval && c.Draft == l.count
 	if c.Ending == api.Ending_DRAFT_LOST || !namesDraft {
-		l.Fatalf("the report is %v, want version %d, stretch %d and draft %d", c, l.version, l.stretch, l.count)
+		l.Fatalf("the report is %v, want version %d, stretch %d and draft %d", c, l.version, l.storeInterval, l.count)
 	}
 	return false
 }
 
 func (l *leader) runDrafted(v Variant) {
-	c := l.run(v, &api.StepPlace{Stretch: l.stretch, Draft: l.count})
+	c := l.run(v, &api.StepPlace{Stretch: l.storeInterval, Draft: l.count})
 	l.needsLoad = l.rnd.IntN(8) == 0 // a new leader voids a report that its predecessor has accepted
 	l.answer(c, l.needsLoad)
 	switch {
@@ -181,9 +182,9 @@ func (l *leader) runDrafted(v Variant) {
 	}
 }
 
-// store ends the stretch. The tasks after a new epoch show whether the items are right.
+// store ends the store interval. The tasks after a new epoch show whether the items are right.
 func (l *leader) store() {
-	c := l.run(Usual, &api.StepPlace{Stretch: l.stretch, Draft: l.count, Stores: true})
+	c := l.run(Usual, &api.StepPlace{Stretch: l.storeInterval, Draft: l.count, Stores: true})
 	l.answer(c, false)
 	if l.isLost(c) {
 		return
@@ -201,5 +202,5 @@ func (l *leader) store() {
 		l.drop()
 		return
 	}
-	l.beginStretch()
+	l.beginStoreInterval()
 }

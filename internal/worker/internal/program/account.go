@@ -38,7 +38,7 @@ func (r resident) Worth() agent.Worth {
 		return agent.Useless
 	case r.keeps:
 		return agent.Irreplaceable
-	case r.servesStretches():
+	case r.servesStoreIntervals():
 		return agent.AwaitsDraft
 	}
 	return agent.Warm

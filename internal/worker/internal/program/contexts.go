@@ -64,7 +64,7 @@ func (e *Executor) isCrowded() bool {
 			continue
 		}
 		count++
-		if !p.servesStretches() {
+		if !p.servesStoreIntervals() {
 			bytes += p.meter.IdlePrivate()
 		}
 	}
@@ -79,7 +79,7 @@ func (e *Executor) isCrowded() bool {
 // process. If the oldest process is still in use, a random small namespace therefore loses its own.
 // The keepers of drafts leave last.
 func (e *Executor) chooseVictim() *process {
-	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.servesStretches() })
+	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.servesStoreIntervals() })
 	if i < 0 {
 		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.keeps })
 	}
@@ -120,14 +120,14 @@ func (c *contexts) warns(namespace string) bool {
 	return true
 }
 
-// crowdedWarning returns the warning for a call whose namespace has lost its process. A deployment is no
-// remedy for a loop with stretches, because it would store after each task.
+// crowdedWarning returns the warning for a call whose namespace has lost its process. A deployment
+// is no remedy for a loop with store intervals, because it would store after each task.
 func (x *execution) crowdedWarning() string {
 	const (
 		cause  = "warning: this worker cannot keep a process for each namespace, so calls are slow; "
 		remedy = "give the worker more memory and a higher ulimit -n and -u"
 	)
-	if x.attempt.InStretch() || x.attempt.Assign.Step.GetMayRepeat() {
+	if x.attempt.InStoreInterval() || x.attempt.Assign.Step.GetMayRepeat() {
 		return cause + "add workers, or " + remedy
 	}
 	return cause + `with "farm deploy" small namespaces share processes, or ` + remedy

@@ -27,9 +27,9 @@
 // compares items and not versions, so it does not matter who has changed the namespace, or whether the farm has refused a report.
 // After a method has returned an error, the process decodes its units again. Any other failure ends the process.
 //
-// In a stretch of a loop, a call also skips steps 3 and 4. Its process then breaks the invariant, so only the
-// next task of that draft can get it (draft.go). Programs of earlier releases encode after each call. A process of either kind
-// ends when its draft is dropped.
+// In a store interval of a loop, a call also skips steps 3 and 4. Its process then breaks the
+// invariant, so only the next task of that draft can get it (draft.go). Programs of earlier
+// releases encode after each call. A process of either kind ends when its draft is dropped.
 //
 // # Deployments
 //

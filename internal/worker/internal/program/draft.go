@@ -12,8 +12,8 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// In a stretch of a loop, a process can skip the search for changes after a call. It is then the
-// keeper of its namespace's draft: its fields differ from receiver.held, although it would pass
+// In a store interval of a loop, a process can skip the search for changes after a call. It is then
+// the keeper of its namespace's draft: its fields differ from receiver.held, although it would pass
 // findLacking. So process.keeps hides it from every search of the pool. Only an attempt for which
 // the tracker names this very process can take it, and that attempt can take no other process.
 //
@@ -74,9 +74,10 @@ func (x *execution) hasPlaceForKeeper() bool {
 	return places > 0 && x.identity.deployment == ""
 }
 
-// servesStretches reports whether a waiting process keeps a draft, or will keep the next one of its
-// namespace. Only the tracker ends such a process for its memory. The caller must hold the lock.
-func (p *process) servesStretches() bool {
+// servesStoreIntervals reports whether a waiting process keeps a draft, or will keep the next one
+// of its namespace. Only the tracker ends such a process for its memory. The caller must hold the
+// lock.
+func (p *process) servesStoreIntervals() bool {
 	return p.keeps || (p.receiver != nil && p.receiver.namespace.AwaitsDraft())
 }
 
@@ -89,7 +90,7 @@ func (p *process) isAbandoned() bool {
 // joinDraft ties a process to the draft of its ended attempt. It reports whether the process can stay,
 // which it cannot if the draft lacks its call. applied is as in keepProcess. The caller must hold the lock.
 func (x *execution) joinDraft(p *process, applied bool) bool {
-	if !x.attempt.InStretch() {
+	if !x.attempt.InStoreInterval() {
 		return true
 	}
 	p.draft = x.attempt.Namespace.Draft()
@@ -162,8 +163,8 @@ func (x *execution) encodeDraft() error {
 	return nil
 }
 
-// asLoss returns the error with which an attempt ends, given the result of callAll. In a stretch,
-// the loop repeats its rounds after a fault that an ordinary round would not have had.
+// asLoss returns the error with which an attempt ends, given the result of callAll. In a store
+// interval, the loop repeats its rounds after a fault that an ordinary round would not have had.
 func (x *execution) asLoss(f *outcome.Failure, err error) error {
 	switch {
 	case x.method == nil || f == nil || x.ctx.Err() != nil:

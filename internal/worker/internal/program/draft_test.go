@@ -49,19 +49,19 @@ func (w *loggingMethods) Kill() {
 	}
 }
 
-func TestGeneratedStretchesOfMethods(t *testing.T) {
+func TestGeneratedStoreIntervalsOfMethods(t *testing.T) {
 	tier.Gate(t)
 	drafttest.Run(t, &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}, 1, 200)
 }
 
-func TestGeneratedStretchesWithoutKeepers(t *testing.T) {
+func TestGeneratedStoreIntervalsWithoutKeepers(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}
 	w.executor.SetPlaces(0, 0, 1<<30)
 	drafttest.Run(t, w, 1, 200)
 }
 
-func TestStretchesOfAnEarlierProgram(t *testing.T) {
+func TestStoreIntervalsOfAnEarlierProgram(t *testing.T) {
 	tier.Nightly(t)
 	if !tier.IsNightly {
 		t.Skip("it compiles the runtime of a release")
@@ -109,7 +109,7 @@ func TestOnlyAKeeperTakesItsDraftAlong(t *testing.T) {
 	}
 }
 
-// The worker need not have the variables of a stretch that begins in a new process.
+// The worker need not have the variables of a store interval that begins in a new process.
 func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
@@ -135,7 +135,8 @@ func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
 	}
 }
 
-// This worker has no limit for drafts, so only the first call of a stretch measures its process.
+// This worker has no limit for drafts, so only the first call of a store interval measures its
+// process.
 func TestKeeperCollectsOnlyOnRequest(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}

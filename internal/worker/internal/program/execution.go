@@ -281,7 +281,7 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 // that ignores it, as all do unless they ask for it.
 func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	p := x.process
-	if p.killed && x.attempt.InStretch() { // a loss, whoever has sent the signal
+	if p.killed && x.attempt.InStoreInterval() { // a loss, whoever has sent the signal
 		return nil
 	}
 	if p.killed {

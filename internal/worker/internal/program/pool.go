@@ -135,12 +135,12 @@ func (e *Executor) freeBookedMemory() {
 	e.limitIdle()
 	free := e.Agent.FreeMemory()
 	for _, p := range e.idle {
-		if p.servesStretches() {
+		if p.servesStoreIntervals() {
 			free -= max(p.meter.Resident()-idleBytes, 0)
 		}
 	}
 	e.dropIdle(func(p *process) bool {
-		if p.servesStretches() {
+		if p.servesStoreIntervals() {
 			return false
 		}
 		held := max(p.meter.Resident()-idleBytes, 0)

@@ -81,7 +81,7 @@ type process struct {
 	// The agent's lock guards these fields.
 	isIdle     bool
 	idleSince  time.Time
-	draft      attempts.DraftRef // of its last call in a stretch
+	draft      attempts.DraftRef // of its last call in a store interval
 	inOwnSlot  bool              // its last call had a slot of its deployment
 	sample     sandbox.Usage     // the last one
 	sampleCalm procfs.Calm

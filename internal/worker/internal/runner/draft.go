@@ -11,7 +11,7 @@ type draftLostError string
 
 func (e draftLostError) Error() string { return string(e) }
 
-// DraftLost returns the error for an attempt in a stretch whose loop must repeat its rounds.
+// DraftLost returns the error for an attempt in a store interval whose loop must repeat its rounds.
 func DraftLost(cause string) error { return draftLostError(cause) }
 
 // Causes of a loss that all executors share.
@@ -22,11 +22,12 @@ const (
 )
 
 // KilledInLoop returns the error for an attempt whose process was killed, or nil if the task must
-// fail with f. A loop with stretches survives kills in its ordinary rounds too. But the task can
-// cause them, for example by exhausting the machine, so they are doubtful faults and have a limit.
+// fail with f. A loop with store intervals survives kills in its ordinary rounds too. But the task
+// can cause them, for example by exhausting the machine, so they are doubtful faults and have a
+// limit.
 func (r *Attempt) KilledInLoop(f *outcome.Failure) error {
 	switch {
-	case r.InStretch():
+	case r.InStoreInterval():
 		return DraftLost("the process of the task was killed")
 	case r.Assign.Step.GetMayRepeat():
 		return courseError{TaskError{f}, doubtful}

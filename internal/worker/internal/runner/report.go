@@ -117,7 +117,7 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 	if lost, ok := errors.AsType[draftLostError](err); ok {
 		return r.bareReport(api.Ending_DRAFT_LOST, string(lost))
 	}
-	if shortage := r.base.Agent.DraftShortage(err); shortage != "" && r.InStretch() {
+	if shortage := r.base.Agent.DraftShortage(err); shortage != "" && r.InStoreInterval() {
 		report := r.bareReport(api.Ending_DRAFT_LOST, shortage)
 		report.Shortage = shortage
 		return report

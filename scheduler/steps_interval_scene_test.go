@@ -12,17 +12,19 @@ import (
 	"farm/scheduler/since"
 )
 
-// Each rule of stretches has a test, in the test file beside the file of that rule. Most tests begin
-// with onEachLevel, let the loop "l" run into a stretch, cause one event, and compare the logs of the
-// members with those of a loop without stretches. Round 1 is ordinary, so a loss in the first stretch
-// leaves one stored round. testdata/stretches.txt shows the commands of such a loop one by one.
+// Each rule of store intervals has a test, in the test file beside the file of that rule. Most
+// tests begin with onEachLevel, let the loop "l" run into an interval, cause one event, and compare
+// the logs of the members with those of a loop without intervals. Round 1 is ordinary, so a loss in
+// the first interval leaves one stored round. testdata/intervals.txt shows the commands of such a
+// loop one by one.
 //
-// These tests are about the tasks of a stretch, so they keep its rounds in the log. The files
-// steps_sprint*_test.go have the rounds that leave it.
+// These tests are about the tasks of a store interval, so they keep its rounds in the log. The
+// files steps_sprint*_test.go have the rounds that leave it.
 
-// stretchScene is a scene whose worker keeps drafts. Each part of the loop "l" appends its round to
-// the log of its namespace, and sends that round to the next namespace. Any other task appends its body.
-type stretchScene struct {
+// storeIntervalScene is a scene whose worker keeps drafts. Each part of the loop "l" appends its
+// round to the log of its namespace, and sends that round to the next namespace. Any other task
+// appends its body.
+type storeIntervalScene struct {
 	*scene
 	drafts         map[string]keptDraft // by namespace
 	incarnation    uint64
@@ -31,7 +33,7 @@ type stretchScene struct {
 }
 
 // do applies a command that must succeed.
-func (s *stretchScene) do(c record.Command) {
+func (s *storeIntervalScene) do(c record.Command) {
 	s.t.Helper()
 	s.scene.do(c)
 	if !s.mayUseFastPath {
@@ -40,29 +42,29 @@ func (s *stretchScene) do(c record.Command) {
 }
 
 type keptDraft struct {
-	stretch, epoch, count uint64
-	log                   string
-	fastPathsFrom         uint64 // round
+	storeInterval, epoch, count uint64
+	log                         string
+	fastPathsFrom               uint64 // round
 }
 
-// storeEvery is the StoreEvery of stretchedLoop. The clock of a scene moves only when a test waits.
+// storeEvery is the StoreEvery of intervalLoop. The clock of a scene moves only when a test waits.
 const storeEvery = 60 * record.Second
 
-// onEachLevel runs a test at each feature level that has stretches. If a level changes a rule, the
-// test of that rule chooses its expectation by s.state.Level.
-func onEachLevel(t *testing.T, test func(*testing.T, *stretchScene)) {
+// onEachLevel runs a test at each feature level that has store intervals. If a level changes a
+// rule, the test of that rule chooses its expectation by s.state.Level.
+func onEachLevel(t *testing.T, test func(*testing.T, *storeIntervalScene)) {
 	onLevelsUpTo(t, record.NewestLevel, test)
 }
 
-// beforeTheDefault is onEachLevel for a rule that the level DefaultStretches has replaced.
-func beforeTheDefault(t *testing.T, test func(*testing.T, *stretchScene)) {
-	onLevelsUpTo(t, since.DefaultStretches-1, test)
+// beforeTheDefault is onEachLevel for a rule that the level DefaultStoreIntervals has replaced.
+func beforeTheDefault(t *testing.T, test func(*testing.T, *storeIntervalScene)) {
+	onLevelsUpTo(t, since.DefaultStoreIntervals-1, test)
 }
 
-func onLevelsUpTo(t *testing.T, last uint64, test func(*testing.T, *stretchScene)) {
-	for level := uint64(since.StoredStretches); level <= last; level++ {
+func onLevelsUpTo(t *testing.T, last uint64, test func(*testing.T, *storeIntervalScene)) {
+	for level := uint64(since.StoredIntervals); level <= last; level++ {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			s := newStretchSceneOfLevel(t, level)
+			s := newStoreIntervalSceneOfLevel(t, level)
 			test(t, s)
 			if err := CheckInvariants(s.state); err != nil {
 				t.Error(err)
@@ -72,26 +74,26 @@ func onLevelsUpTo(t *testing.T, last uint64, test func(*testing.T, *stretchScene
 }
 
 // forEachCase is onEachLevel for each row of a table.
-func forEachCase[T any](t *testing.T, cases map[string]T, test func(*testing.T, *stretchScene, T)) {
+func forEachCase[T any](t *testing.T, cases map[string]T, test func(*testing.T, *storeIntervalScene, T)) {
 	for name, x := range cases {
 		t.Run(name, func(t *testing.T) {
-			onEachLevel(t, func(t *testing.T, s *stretchScene) { test(t, s, x) })
+			onEachLevel(t, func(t *testing.T, s *storeIntervalScene) { test(t, s, x) })
 		})
 	}
 }
 
-func newStretchScene(t *testing.T) *stretchScene {
-	return newStretchSceneOfLevel(t, since.StoredStretches)
+func newStoreIntervalScene(t *testing.T) *storeIntervalScene {
+	return newStoreIntervalSceneOfLevel(t, since.StoredIntervals)
 }
 
-func newStretchSceneOfLevel(t *testing.T, level uint64) *stretchScene {
-	s := &stretchScene{scene: newSceneOfLevel(t, level), incarnation: 2}
+func newStoreIntervalSceneOfLevel(t *testing.T, level uint64) *storeIntervalScene {
+	s := &storeIntervalScene{scene: newSceneOfLevel(t, level), incarnation: 2}
 	s.restartWorker()
 	return s
 }
 
 // worker returns the registration of a worker that can run everything that these tests submit.
-func (s *stretchScene) worker(id string) *record.WorkerUp {
+func (s *storeIntervalScene) worker(id string) *record.WorkerUp {
 	c := &record.WorkerUp{Worker: id, Node: id, Incarnation: s.incarnation, Slots: 8}
 	c.Has = []string{"arch:amd64", "kind:program", "label:disk=ssd"}
 	for level := uint64(since.RecordedSteps); level <= s.state.Level; level++ {
@@ -102,30 +104,30 @@ func (s *stretchScene) worker(id string) *record.WorkerUp {
 	return c
 }
 
-func (s *stretchScene) restartWorker() {
+func (s *storeIntervalScene) restartWorker() {
 	s.incarnation++
 	s.drafts = map[string]keptDraft{}
 	s.do(s.worker("w"))
 }
 
-func stretchedLoop(rounds uint64, resume bool) *record.OpenStep {
+func intervalLoop(rounds uint64, resume bool) *record.OpenStep {
 	c := loopOf(rounds, resume)
 	c.StoreEvery = storeEvery
 	return c
 }
 
-// loopOfMethods is stretchedLoop with methods of the program "v1", which it uploads.
-func (s *stretchScene) loopOfMethods(rounds uint64) *record.OpenStep {
+// loopOfMethods is intervalLoop with methods of the program "v1", which it uploads.
+func (s *storeIntervalScene) loopOfMethods(rounds uint64) *record.OpenStep {
 	s.do(uploadOf("v1"))
-	c := stretchedLoop(rounds, false)
+	c := intervalLoop(rounds, false)
 	c.Task = methodCall("", "", "A.Step", "v1")
 	return c
 }
 
 // beginInRound begins a loop of nine rounds, and runs it until the parts of a round are assigned.
-func (s *stretchScene) beginInRound(round uint64) {
+func (s *storeIntervalScene) beginInRound(round uint64) {
 	s.t.Helper()
-	s.do(stretchedLoop(9, false))
+	s.do(intervalLoop(9, false))
 	s.runToRound(round)
 }
 
@@ -139,13 +141,13 @@ func logAfter(rounds uint64) string {
 }
 
 // run returns the report of a task.
-func (s *stretchScene) run(t *record.Task) *record.Complete {
+func (s *storeIntervalScene) run(t *record.Task) *record.Complete {
 	c := s.logReport(t.ID)
 	d, kept := s.state.DraftOf(t), s.drafts[t.Namespace]
 	if d.Count == 0 {
-		kept = keptDraft{stretch: d.Stretch, epoch: t.Epoch, log: s.logOf(t.Namespace)}
+		kept = keptDraft{storeInterval: d.StoreInterval, epoch: t.Epoch, log: s.logOf(t.Namespace)}
 	}
-	if kept.stretch != d.Stretch || kept.epoch != t.Epoch || kept.count != d.Count {
+	if kept.storeInterval != d.StoreInterval || kept.epoch != t.Epoch || kept.count != d.Count {
 		c.Status, c.Delta = record.DraftLost, record.Delta{}
 		return c
 	}
@@ -170,8 +172,8 @@ func (s *stretchScene) run(t *record.Task) *record.Complete {
 	default:
 		kept.log += " " + string(t.Body)
 	}
-	c.Stretch, c.Draft, c.Delta = d.Stretch, d.Count, logDelta(kept.log)
-	if d.Stretch != 0 && !d.Stores {
+	c.StoreInterval, c.Draft, c.Delta = d.StoreInterval, d.Count, logDelta(kept.log)
+	if d.StoreInterval != 0 && !d.Stores {
 		c.Delta = record.Delta{}
 	}
 	kept.count++
@@ -189,7 +191,7 @@ func messageOf(sender *record.Task, receiver, word string) *record.Submit {
 }
 
 // reportIn returns the report of the first task of a namespace, for a test to change and apply.
-func (s *stretchScene) reportIn(namespace string) *record.Complete {
+func (s *storeIntervalScene) reportIn(namespace string) *record.Complete {
 	s.t.Helper()
 	t := s.state.Head(namespace)
 	if t == nil {
@@ -199,18 +201,18 @@ func (s *stretchScene) reportIn(namespace string) *record.Complete {
 }
 
 // runIn lets the first task of each namespace succeed, all in the same log entry.
-func (s *stretchScene) runIn(namespaces ...string) {
+func (s *storeIntervalScene) runIn(namespaces ...string) {
 	s.t.Helper()
 	for _, name := range namespaces {
 		s.do(s.reportIn(name))
 	}
 }
 
-func (s *stretchScene) loop() *record.StepInfo { return s.state.StepInfo("l", nil) }
+func (s *storeIntervalScene) loop() *record.StepInfo { return s.state.StepInfo("l", nil) }
 
 // runUntil runs tasks until a condition holds, or nothing is left to do at the present time.
 // It loads the state again after each report.
-func (s *stretchScene) runUntil(holds func(*record.StepInfo) bool) {
+func (s *storeIntervalScene) runUntil(holds func(*record.StepInfo) bool) {
 	s.t.Helper()
 	for range 2000 {
 		list, next := s.heads(), s.state.NextDeadline()
@@ -230,27 +232,27 @@ func (s *stretchScene) runUntil(holds func(*record.StepInfo) bool) {
 }
 
 // nextEntry begins a log entry, which has new portions.
-func (s *stretchScene) nextEntry() { s.wait(0) }
+func (s *storeIntervalScene) nextEntry() { s.wait(0) }
 
-func (s *stretchScene) runToRound(round uint64) {
+func (s *storeIntervalScene) runToRound(round uint64) {
 	s.t.Helper()
 	s.runUntil(func(x *record.StepInfo) bool { return x.RunningRound == round })
 }
 
 // runToStore runs tasks until a store begins.
-func (s *stretchScene) runToStore() {
+func (s *storeIntervalScene) runToStore() {
 	s.t.Helper()
 	s.runUntil(func(x *record.StepInfo) bool { return x.Storing })
 }
 
-func (s *stretchScene) runToEnd() {
+func (s *storeIntervalScene) runToEnd() {
 	s.t.Helper()
 	s.runUntil(func(*record.StepInfo) bool { return false })
 }
 
 // runToHalfAppliedStore runs the loop until its store is decided, but only c0 shows it. Each member
 // reports as many bytes as one entry applies.
-func (s *stretchScene) runToHalfAppliedStore() {
+func (s *storeIntervalScene) runToHalfAppliedStore() {
 	s.t.Helper()
 	large := record.Item{Key: "v/state", Value: make([]byte, loops.StorePortions*s.smallPortion())}
 	s.runToStore()
@@ -269,7 +271,7 @@ func asFailure(c *record.Complete) *record.Complete {
 	return c
 }
 
-func (s *stretchScene) failInRound(round uint64) *record.Task {
+func (s *storeIntervalScene) failInRound(round uint64) *record.Task {
 	s.t.Helper()
 	s.runToRound(round)
 	failed := s.heads()[1]
@@ -279,7 +281,7 @@ func (s *stretchScene) failInRound(round uint64) *record.Task {
 }
 
 // loseDraft lets the worker report that it lacks the draft of c0.
-func (s *stretchScene) loseDraft() {
+func (s *storeIntervalScene) loseDraft() {
 	s.t.Helper()
 	c := s.reportIn("c0")
 	c.Status, c.Delta, c.Cause = record.DraftLost, record.Delta{}, "killed"
@@ -287,7 +289,7 @@ func (s *stretchScene) loseDraft() {
 }
 
 // wantRounds checks the state of the loop, and that all members show exactly its stored rounds.
-func (s *stretchScene) wantRounds(state record.TaskState, done uint64) {
+func (s *storeIntervalScene) wantRounds(state record.TaskState, done uint64) {
 	s.t.Helper()
 	if x := s.loop(); x.State != state || x.Done != done {
 		s.t.Fatalf("the loop is %+v, want %s after %d rounds", x, state, done)
@@ -297,11 +299,12 @@ func (s *stretchScene) wantRounds(state record.TaskState, done uint64) {
 	}
 }
 
-// wantFailureIn runs a loop that has failed in its first stretch, and checks the round that it then shows.
-func (s *stretchScene) wantFailureIn(round uint64) {
+// wantFailureIn runs a loop that has failed in its first store interval, and checks the round that
+// it then shows.
+func (s *storeIntervalScene) wantFailureIn(round uint64) {
 	s.t.Helper()
 	s.runToEnd()
-	if s.state.Level < since.DefaultStretches {
+	if s.state.Level < since.DefaultStoreIntervals {
 		s.wantRounds(record.Failed, 1)
 		return
 	}
@@ -309,16 +312,16 @@ func (s *stretchScene) wantFailureIn(round uint64) {
 }
 
 // wantLosses checks the number of losses, and a part of the cause of the last loss.
-func (s *stretchScene) wantLosses(count uint64, cause string) {
+func (s *storeIntervalScene) wantLosses(count uint64, cause string) {
 	s.t.Helper()
 	if x := s.loop(); x.Losses != count || !strings.Contains(x.LastLoss, cause) {
 		s.t.Fatalf("the loop has %d losses, the last because %q; want %d because %q", x.Losses, x.LastLoss, count, cause)
 	}
 }
 
-// wantRepetition checks that the first stretch is lost for a cause, and that the loop still ends
-// with the right result.
-func (s *stretchScene) wantRepetition(cause string) {
+// wantRepetition checks that the first store interval is lost for a cause, and that the loop still
+// ends with the right result.
+func (s *storeIntervalScene) wantRepetition(cause string) {
 	s.t.Helper()
 	s.wantLosses(1, cause)
 	s.wantRounds(record.Running, 1)
@@ -327,7 +330,7 @@ func (s *stretchScene) wantRepetition(cause string) {
 }
 
 // wantSuccess runs the loop to its end, and checks its result.
-func (s *stretchScene) wantSuccess() {
+func (s *storeIntervalScene) wantSuccess() {
 	s.t.Helper()
 	s.runToEnd()
 	s.wantRounds(record.Succeeded, s.loop().Rounds)

@@ -9,8 +9,8 @@ import (
 )
 
 func TestOtherTasksWaitForTheStore(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
+	s := newStoreIntervalScene(t)
+	s.do(intervalLoop(9, false))
 	s.runToRound(5)
 	s.call("first", "c1")
 	s.call("second", "c1")
@@ -26,8 +26,8 @@ func TestOtherTasksWaitForTheStore(t *testing.T) {
 
 // A handler can write to a namespace that it has not announced, if that line is empty.
 func TestTransactionCannotWriteUnderADraft(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
+	s := newStoreIntervalScene(t)
+	s.do(intervalLoop(9, false))
 	s.runToRound(5)
 	s.do(s.run(s.heads()[0]))
 	s.do(&record.Submit{ID: "tx", Kind: record.Run, Options: &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "other"}}}}})
@@ -38,8 +38,8 @@ func TestTransactionCannotWriteUnderADraft(t *testing.T) {
 	s.wantRounds(record.Running, 1)
 }
 
-func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+func TestStoreIntervalDoesNotBeginBehindAnotherTask(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(1)
 		s.runIn("c0", "c1", "c2", "c0")
 		s.call("slow", "c0")
@@ -55,14 +55,14 @@ func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
 }
 
 func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.do(&record.OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: storeEvery, Task: &record.Submit{Kind: record.Run, Body: []byte("k")}})
 		s.runIn("c0")
-		s.do(stretchedLoop(9, false))
+		s.do(intervalLoop(9, false))
 		s.runIn(trio...) // the parts of round 1
 		s.runIn(trio...) // its messages
 		s.runIn("c0")    // it has a draft now, and an empty line
-		s.runIn("slow")  // the other loop could begin a stretch
+		s.runIn("slow")  // the other loop could begin a store interval
 		s.runToEnd()
 		s.wantLog("c0", strings.NewReplacer(">", "> k", "m2", "m2 k").Replace(logAfter(9)))
 		s.wantLosses(0, "")
@@ -73,13 +73,13 @@ func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
 }
 
 // readMembers submits a transaction that only reads c0 and c2.
-func (s *stretchScene) readMembers() {
+func (s *storeIntervalScene) readMembers() {
 	s.t.Helper()
 	s.do(&record.Submit{ID: "reader", Kind: record.Run, Options: &record.TaskOptions{Sharing: importing([]string{"c0", "c2"}, nil)}})
 }
 
 func TestTransactionNeverReadsHalfAStore(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToHalfAppliedStore()
 		s.readMembers()
@@ -90,8 +90,8 @@ func TestTransactionNeverReadsHalfAStore(t *testing.T) {
 	})
 }
 
-func TestTransactionReadsTheLastStoreDuringAStretch(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+func TestTransactionReadsTheLastStoreDuringAStoreInterval(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.readMembers()
 		s.wantState("reader", record.Running)
@@ -100,7 +100,7 @@ func TestTransactionReadsTheLastStoreDuringAStretch(t *testing.T) {
 }
 
 // foldInto runs a job with one result, whose fold enters the line of a namespace at once.
-func (s *stretchScene) foldInto(namespace string) {
+func (s *storeIntervalScene) foldInto(namespace string) {
 	s.t.Helper()
 	s.do(&record.OpenJob{ID: "j", Fold: namespace})
 	s.do(&record.Submit{ID: "input", Job: "j", Kind: record.Run})
@@ -108,7 +108,7 @@ func (s *stretchScene) foldInto(namespace string) {
 }
 
 func TestFoldInAMember(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.runIn("c1") // its line is empty now
 		s.foldInto("c1")
@@ -124,7 +124,7 @@ func TestFoldInAMember(t *testing.T) {
 }
 
 func TestFoldInAMemberCompletesADecidedStore(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToHalfAppliedStore()
 		s.foldInto("c2")
@@ -136,15 +136,15 @@ func TestFoldInAMemberCompletesADecidedStore(t *testing.T) {
 }
 
 // deployTo deploys the program of loopOfMethods. The message of round 5 calls the method "m5".
-func (s *stretchScene) deployTo(pattern string) {
+func (s *storeIntervalScene) deployTo(pattern string) {
 	s.t.Helper()
 	s.state.Step(uploadOf("v1"))
 	s.do(deployCommand(pattern, "v1", 0, strings.Fields("A.Step m1 m2 m3 m4 m5 m6 m7 m8 m9")...))
 }
 
 // Each commit after a deployment must come from its code, and the drafts are older.
-func TestDeploymentOfAMemberLosesTheStretch(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+func TestDeploymentOfAMemberLosesTheStoreInterval(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(s.loopOfMethods(9))
 		s.runToRound(5)
 		s.deployTo("other*")
@@ -158,7 +158,7 @@ func TestDeploymentOfAMemberLosesTheStretch(t *testing.T) {
 }
 
 func TestRoundsAreOrdinaryWhileAMemberHasADeployment(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.deployTo("c1")
 		s.beginInRound(5)
 		s.wantRounds(record.Running, 4)
@@ -169,7 +169,7 @@ func TestRoundsAreOrdinaryWhileAMemberHasADeployment(t *testing.T) {
 }
 
 func TestRemovedLoopReleasesItsMembers(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.WorkerLost{Worker: "w", Incarnation: s.incarnation, Cause: "no heartbeat"}) // only a loop at rest can be removed
 		s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
@@ -180,9 +180,9 @@ func TestRemovedLoopReleasesItsMembers(t *testing.T) {
 	})
 }
 
-func TestMemberWithoutVariablesLastsAsLongAsItsStretch(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
-		loop := stretchedLoop(3, false)
+func TestMemberWithoutVariablesLastsAsLongAsItsStoreInterval(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
+		loop := intervalLoop(3, false)
 		loop.ID, loop.Group = "k", []string{"empty"}
 		s.do(loop)
 		for range 3 + 1 { // the rounds and the store

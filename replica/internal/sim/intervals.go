@@ -20,12 +20,12 @@ import (
 // checker has no model of them. It compares the namespaces with the content that an unbroken loop has.
 
 const (
-	stretchedID    = "plate" // no other step shares its namespaces
-	stretchedGroup = "pqrs"
-	newsReceiver   = "z" // gets a message from the first member in each round that newsEvery divides
-	newsEvery      = 9
-	thankEvery     = 2
-	detourEvery    = 6 // in these rounds a message has an option, so a fast-path run ends and the next one opens on its drafts
+	intervalLoopID    = "plate" // no other step shares its namespaces
+	intervalLoopGroup = "pqrs"
+	newsReceiver      = "z" // gets a message from the first member in each round that newsEvery divides
+	newsEvery         = 9
+	thankEvery        = 2
+	detourEvery       = 6 // in these rounds a message has an option, so a fast-path run ends and the next one opens on its drafts
 )
 
 // Operations of that loop.
@@ -43,22 +43,22 @@ const (
 	totalKey  = "total"
 )
 
-func (k work) isOfStretchedLoop() bool {
+func (k work) isOfIntervalLoop() bool {
 	return slices.Contains([]string{opTurn, opPay, opGreet, opThank, opNews, opEstate}, k.op)
 }
 
-// addStretchedLoop adds the loop, and a user who interrupts it and works in its namespaces.
-func (d *planner) addStretchedLoop() {
-	open := Event{At: d.at() / 8, Do: doStep, ID: stretchedID, NS: stretchedGroup[d.below(3):], N: int64(10 + d.below(30))}
+// addIntervalLoop adds the loop, and a user who interrupts it and works in its namespaces.
+func (d *planner) addIntervalLoop() {
+	open := Event{At: d.at() / 8, Do: doStep, ID: intervalLoopID, NS: intervalLoopGroup[d.below(3):], N: int64(10 + d.below(30))}
 	for i := range 1 + d.below(4) {
 		d.add(open)
 		open.At += d.at() / 5
 		open.Op = oneOf(d, "", opResume)
 		switch at := open.At - d.at()/10; d.below(4) {
 		case 0:
-			d.add(Event{At: max(at, 0), Do: doChange, ID: stretchedID, Op: oneOf(d, opStop, opCut)})
+			d.add(Event{At: max(at, 0), Do: doChange, ID: intervalLoopID, Op: oneOf(d, opStop, opCut)})
 		case 1:
-			d.add(Event{At: max(at, 0), Do: doMeddle, ID: stretchedID, Op: oneOf(d, opCancel, opRetry), N: int64(d.below(100))})
+			d.add(Event{At: max(at, 0), Do: doMeddle, ID: intervalLoopID, Op: oneOf(d, opCancel, opRetry), N: int64(d.below(100))})
 		default:
 			d.add(Event{At: max(at, 0), Do: doSubmit, ID: fmt.Sprint("visit", i), NS: "s", Op: opAppend})
 		}
@@ -66,7 +66,7 @@ func (d *planner) addStretchedLoop() {
 }
 
 // storeEvery returns the interval of the loop. It is a few rounds, or most of them. Among planned
-// ends, it is longer than the loop, so that workers join old stretches.
+// ends, it is longer than the loop, so that workers join old store intervals.
 func (p *Plan) storeEvery() time.Duration {
 	if p.unflagged {
 		return 0
@@ -86,8 +86,8 @@ func (p *Plan) draftLimits() attempts.DraftLimits {
 	return attempts.DraftLimits{Offered: 800 * int64(1+p.Seed/4%4), Own: 600, OwnSetting: "its --own-memory"}
 }
 
-// runInStretchedLoop completes the report of a task.
-func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
+// runInIntervalLoop completes the report of a task.
+func (k *worker) runInIntervalLoop(x *execution, report *attempts.Report) {
 	luck, r := hashOf(fmt.Sprint(x.Task, x.Number)), report.Complete
 	switch {
 	case x.Place().Round == 0: // as in runInStep
@@ -139,7 +139,7 @@ func (x *execution) runCall(report *attempts.Report, amount int) {
 	if x.deed() == x.worker.w.plan.removingDeed(place.Round, place.Position, size) {
 		x.sendInLoop(r, place.Group[1], work{op: opEstate, n: total})
 		r.Removes = true
-		if place.Round == selfCancelRound && x.InStretch() {
+		if place.Round == selfCancelRound && x.InStoreInterval() {
 			x.worker.w.finishedRounds.mayRepeat = true
 		}
 		return
@@ -213,11 +213,12 @@ func unbrokenNews(rounds int) (deeds string) {
 	return deeds
 }
 
-func (x *expectedStep) isStretched() bool { return x != nil && x.id == stretchedID }
+func (x *expectedStep) hasStoreIntervals() bool { return x != nil && x.id == intervalLoopID }
 
-// findStretchedTasks adds the tasks that the loop has created in a command. Some may have ended already.
-func (c *checker) findStretchedTasks(effects []record.Effect) {
-	x := c.steps[stretchedID]
+// findIntervalTasks adds the tasks that the loop has created in a command. Some may have ended
+// already.
+func (c *checker) findIntervalTasks(effects []record.Effect) {
+	x := c.steps[intervalLoopID]
 	if x == nil {
 		return
 	}
@@ -228,27 +229,27 @@ func (c *checker) findStretchedTasks(effects []record.Effect) {
 		}
 	}
 	for _, t := range append(list, c.state.Live("", "", 1<<30)...) {
-		isOwn := strings.HasPrefix(t.ID, stretchedID+"/") || strings.HasPrefix(t.ID, chosenPrefix)
+		isOwn := strings.HasPrefix(t.ID, intervalLoopID+"/") || strings.HasPrefix(t.ID, chosenPrefix)
 		if c.tasks[t.ID] == nil && isOwn {
 			c.addToStep(x, t.ID, t.Namespace, readWork(t.ReadBody()))
 		}
 	}
 }
 
-// hasOpenStretch reports whether a task of the loop must run on a draft, or the loop uses the fast
-// path.
-func (c *checker) hasOpenStretch(x *expectedStep) bool {
-	needsDraft := func(k *expectedTask) bool { return c.draftOf(k.id).Stretch != 0 }
+// hasOpenStoreInterval reports whether a task of the loop must run on a draft, or the loop uses the
+// fast path.
+func (c *checker) hasOpenStoreInterval(x *expectedStep) bool {
+	needsDraft := func(k *expectedTask) bool { return c.draftOf(k.id).StoreInterval != 0 }
 	return len(c.state.FastPaths(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsDraft)
 }
 
-// checkStretchedLoop checks that the committed state is one that an unbroken loop could have.
-func (c *checker) checkStretchedLoop(x *expectedStep) {
+// checkIntervalLoop checks that the committed state is one that an unbroken loop could have.
+func (c *checker) checkIntervalLoop(x *expectedStep) {
 	for _, name := range append(slices.Clone(x.group), newsReceiver, effectReceiver) {
 		c.adoptNamespace(name)
 	}
 	got := c.state.StepInfo(x.id, nil)
-	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).isStretched) == slices.Index(c.allSteps, x)
+	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).hasStoreIntervals) == slices.Index(c.allSteps, x)
 	if got == nil || x.isGivenUp() {
 		return
 	}
@@ -268,7 +269,7 @@ func (c *checker) checkStretchedLoop(x *expectedStep) {
 	x.loop.round, x.loop.losses = int(got.Done), int(got.Losses)
 	isCommitting := got.Storing && got.Cells == 0
 	if isFirstRun && !isCommitting {
-		c.compareWithUnbroken(x, got.Done, got.RunningRound == got.Done || c.hasOpenStretch(x))
+		c.compareWithUnbroken(x, got.Done, got.RunningRound == got.Done || c.hasOpenStoreInterval(x))
 	}
 	if c.w.plan.undisturbed {
 		c.checkFailedLoop(x, got)
@@ -298,12 +299,12 @@ func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool
 	if isExact && sum != 0 {
 		c.w.fail("stretch", "after %d stored rounds, the total is %d", done, sum)
 	}
-	if !c.hasOpenStretch(x) {
+	if !c.hasOpenStoreInterval(x) {
 		return
 	}
 	for _, name := range append(slices.Clone(x.group), newsReceiver) {
 		t := c.state.Head(name)
-		if t != nil && c.state.DraftOf(t).Stretch == 0 {
+		if t != nil && c.state.DraftOf(t).StoreInterval == 0 {
 			c.w.fail("stretch", "task %s is first in %s during a stretch", t.ID, name)
 		}
 	}

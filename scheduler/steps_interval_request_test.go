@@ -11,8 +11,8 @@ import (
 )
 
 // onRequestedStores is onEachLevel for the levels at which only a crash costs rounds.
-func onRequestedStores(t *testing.T, test func(*testing.T, *stretchScene)) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+func onRequestedStores(t *testing.T, test func(*testing.T, *storeIntervalScene)) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		if s.state.Level >= since.RequestedStores {
 			test(t, s)
 		}
@@ -20,16 +20,16 @@ func onRequestedStores(t *testing.T, test func(*testing.T, *stretchScene)) {
 }
 
 // waitAsShortRounds lets a time pass that stands for many short rounds, and not for a long one.
-func (s *stretchScene) waitAsShortRounds(d int64) {
+func (s *storeIntervalScene) waitAsShortRounds(d int64) {
 	s.wait(d)
-	if x := s.state.steps.Open["l"]; x.Stretch.Pace.Since != 0 && s.state.Level >= since.RequestedStores {
-		x.Stretch.Pace.Since += d
+	if x := s.state.steps.Open["l"]; x.StoreInterval.Pace.Since != 0 && s.state.Level >= since.RequestedStores {
+		x.StoreInterval.Pace.Since += d
 		s.state.steps.Touch(x)
 	}
 }
 
 // storeBefore plays the leader that prepares a command.
-func (s *stretchScene) storeBefore(c record.Command) {
+func (s *storeIntervalScene) storeBefore(c record.Command) {
 	s.t.Helper()
 	need := s.state.StoresBefore(c)
 	if !slices.Equal(need.Loops, []string{"l"}) || need.Awaited != "l" || !need.HasRounds {
@@ -41,14 +41,14 @@ func (s *stretchScene) storeBefore(c record.Command) {
 }
 
 // newToken secures the farm, and returns a token with a role.
-func (s *stretchScene) newToken(role record.Role, lifetime int64) string {
+func (s *storeIntervalScene) newToken(role record.Role, lifetime int64) string {
 	s.do(secureAtOnce)
 	s.do(&record.CreateToken{Grant: record.Grant{Name: "ann", Key: testKey("ann"), Role: role, Namespaces: allNames, Queues: allNames}, Lifetime: lifetime})
 	return record.TokenID("ann", testKey("ann"))
 }
 
 // replaceWorkerByMachine gives the place of w to a machine with a token.
-func (s *stretchScene) replaceWorkerByMachine(lifetime int64) (token string) {
+func (s *storeIntervalScene) replaceWorkerByMachine(lifetime int64) (token string) {
 	s.leave("w")
 	token = s.newToken(record.RoleWorker, lifetime)
 	s.incarnation++
@@ -59,38 +59,38 @@ func (s *stretchScene) replaceWorkerByMachine(lifetime int64) (token string) {
 }
 
 func TestCommandsKeepTheRoundsOfTheirStore(t *testing.T) {
-	begin := func(s *stretchScene) { s.do(stretchedLoop(9, false)) }
-	for name, prepare := range map[string]func(*stretchScene) record.Command{
-		"a deployment": func(s *stretchScene) record.Command {
+	begin := func(s *storeIntervalScene) { s.do(intervalLoop(9, false)) }
+	for name, prepare := range map[string]func(*storeIntervalScene) record.Command{
+		"a deployment": func(s *storeIntervalScene) record.Command {
 			s.do(s.loopOfMethods(9))
 			return deployCommand("c1", "v1", 0, strings.Fields("A.Step m1 m2 m3 m4 m5 m6 m7 m8 m9")...)
 		},
-		"a pause": func(s *stretchScene) record.Command {
+		"a pause": func(s *storeIntervalScene) record.Command {
 			begin(s)
 			return &record.SetQueue{Name: record.DefaultQueue, Paused: new(true)}
 		},
-		"the revocation of its token": func(s *stretchScene) record.Command {
+		"the revocation of its token": func(s *storeIntervalScene) record.Command {
 			token := s.newToken(record.RoleRun, 0)
-			s.do(record.WithToken(token, stretchedLoop(9, false)))
+			s.do(record.WithToken(token, intervalLoop(9, false)))
 			return &record.RemoveToken{ID: token}
 		},
-		"the revocation of its worker's token": func(s *stretchScene) record.Command {
+		"the revocation of its worker's token": func(s *storeIntervalScene) record.Command {
 			token := s.replaceWorkerByMachine(0)
 			begin(s)
 			return &record.RemoveToken{ID: token}
 		},
-		"the stop of its worker": func(s *stretchScene) record.Command {
+		"the stop of its worker": func(s *storeIntervalScene) record.Command {
 			s.replaceWorker(asMachine)
 			begin(s)
 			return &record.OrderWorker{Worker: "w", Order: record.OrderStop}
 		},
-		"fewer rounds": func(s *stretchScene) record.Command {
+		"fewer rounds": func(s *storeIntervalScene) record.Command {
 			begin(s)
-			return stretchedLoop(7, false)
+			return intervalLoop(7, false)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+			onRequestedStores(t, func(_ *testing.T, s *storeIntervalScene) {
 				c := prepare(s)
 				s.runToRound(5)
 				s.storeBefore(c)
@@ -103,10 +103,10 @@ func TestCommandsKeepTheRoundsOfTheirStore(t *testing.T) {
 }
 
 func TestOtherCommandsNeedNoStore(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		commands := []record.Command{
-			deployCommand("other*", "v1", 0, "A.Step"), stretchedLoop(9, false), stretchedLoop(20, false), &record.RemoveToken{ID: "nobody"},
+			deployCommand("other*", "v1", 0, "A.Step"), intervalLoop(9, false), intervalLoop(20, false), &record.RemoveToken{ID: "nobody"},
 			&record.SetQueue{Name: "other", Paused: new(true)}, &record.SetQueue{Name: record.DefaultQueue, Paused: new(false)},
 			&record.OrderWorker{Worker: "w", Order: record.OrderDrain}, &record.OrderWorker{Worker: "other", Order: record.OrderStop}, &record.Cancel{ID: "l"},
 		}
@@ -123,8 +123,8 @@ func TestOtherCommandsNeedNoStore(t *testing.T) {
 }
 
 func TestRoundsAreOrdinaryOnlyBrieflyAfterARequest(t *testing.T) {
-	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
-		s.do(stretchedLoop(20, false))
+	onRequestedStores(t, func(_ *testing.T, s *storeIntervalScene) {
+		s.do(intervalLoop(20, false))
 		s.runToRound(5)
 		s.storeBefore(nil)
 		s.runToRound(8)
@@ -136,22 +136,22 @@ func TestRoundsAreOrdinaryOnlyBrieflyAfterARequest(t *testing.T) {
 }
 
 func TestRequestEndsAFastPath(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.RequestedStores)
+	s := newStoreIntervalSceneOfLevel(t, since.RequestedStores)
 	s.mayUseFastPath = true
-	s.do(stretchedLoop(fastPathLoopRounds, false))
+	s.do(intervalLoop(fastPathLoopRounds, false))
 	s.runToEnd()
-	s.do(&record.StoreLoops{Loops: s.state.StoresBefore(stretchedLoop(20, false)).Loops})
+	s.do(&record.StoreLoops{Loops: s.state.StoresBefore(intervalLoop(20, false)).Loops})
 	if !s.fastPath().EndsWithRound {
 		t.Fatal("the sprint goes on")
 	}
 	s.endFastPath(25, record.FastPathEnd{Superstep: 1})
 	s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
 	s.wantRounds(record.Running, 25)
-	s.refused(stretchedLoop(20, false), record.Conflict, "has reached round")
+	s.refused(intervalLoop(20, false), record.Conflict, "has reached round")
 }
 
-func TestNobodyWaitsForAStretchThatHasLostItsWorker(t *testing.T) {
-	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
+func TestNobodyWaitsForAStoreIntervalThatHasLostItsWorker(t *testing.T) {
+	onRequestedStores(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.leave("w")
 		if need := s.state.StoresBefore(nil); need.Awaited != "" {
@@ -171,9 +171,9 @@ func TestStorePassesWhatHasComeMeanwhile(t *testing.T) {
 		"full disks":   func(string) record.Command { return &record.SetFull{Reason: "the disks are full"} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+			onRequestedStores(t, func(_ *testing.T, s *storeIntervalScene) {
 				token := s.newToken(record.RoleRun, 0)
-				s.do(record.WithToken(token, stretchedLoop(5, false)))
+				s.do(record.WithToken(token, intervalLoop(5, false)))
 				s.runToRound(5)
 				s.runIn(trio...)
 				s.do(event(token))
@@ -186,7 +186,7 @@ func TestStorePassesWhatHasComeMeanwhile(t *testing.T) {
 }
 
 func TestLoopStoresBeforeTheTokenOfItsWorkerExpires(t *testing.T) {
-	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+	onRequestedStores(t, func(_ *testing.T, s *storeIntervalScene) {
 		const lifetime = storeEvery / 2
 		s.replaceWorkerByMachine(lifetime)
 		s.beginInRound(5)
@@ -197,7 +197,7 @@ func TestLoopStoresBeforeTheTokenOfItsWorkerExpires(t *testing.T) {
 }
 
 func TestLoopWithTheDefaultIntervalHasOrdinaryRoundsInALimitedQueue(t *testing.T) {
-	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+	onRequestedStores(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(2))})
 		s.do(loopOf(9, false))
 		s.runToRound(5)
@@ -206,7 +206,7 @@ func TestLoopWithTheDefaultIntervalHasOrdinaryRoundsInALimitedQueue(t *testing.T
 }
 
 func TestFullMemoryLetsADraftKeepItsMessages(t *testing.T) {
-	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
+	onRequestedStores(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.SetMemory{Bytes: 1 << 40, Node: "n"})
 		s.do(s.reportWithMessages(50)) // a large backlog
@@ -239,9 +239,9 @@ func TestSlowRoundsAreStored(t *testing.T) {
 		"such a round with a store that is too dear": {60 * record.Second, 5 * record.Second, 13 * record.Second, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+			onRequestedStores(t, func(_ *testing.T, s *storeIntervalScene) {
 				s.do(&record.WorkerHost{Worker: "w", Incarnation: s.incarnation, DrainTimeout: x.drainTimeout})
-				s.do(stretchedLoop(20, false))
+				s.do(intervalLoop(20, false))
 				s.runToRound(4)
 				s.do(&record.StoreLoops{Loops: []string{"l"}})
 				s.runToStore()
@@ -262,9 +262,9 @@ func TestSlowRoundsAreStored(t *testing.T) {
 }
 
 func TestSlowRoundEndsAFastPath(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.RequestedStores)
+	s := newStoreIntervalSceneOfLevel(t, since.RequestedStores)
 	s.mayUseFastPath = true
-	s.do(stretchedLoop(fastPathLoopRounds, false))
+	s.do(intervalLoop(fastPathLoopRounds, false))
 	s.runToEnd()
 	for round, took := range []int64{record.Second, 11 * record.Second} {
 		c := s.progress(uint64(round) + 5)
@@ -277,7 +277,7 @@ func TestSlowRoundEndsAFastPath(t *testing.T) {
 }
 
 func TestFoldsKeepTheirOrderBehindAStore(t *testing.T) {
-	onRequestedStores(t, func(t *testing.T, s *stretchScene) {
+	onRequestedStores(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.OpenJob{ID: "j", Fold: "c1", Ordered: true})
 		var want, got []string
@@ -301,7 +301,7 @@ func TestFoldsKeepTheirOrderBehindAStore(t *testing.T) {
 }
 
 func TestStrandedTransactionWaitsForTheStore(t *testing.T) {
-	onRequestedStores(t, func(_ *testing.T, s *stretchScene) {
+	onRequestedStores(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(&record.Submit{ID: "tx", Kind: record.Run, Options: &record.TaskOptions{Needs: []string{"label:gpu=yes"}, Sharing: importing(nil, []string{"c1"})}})
 		s.beginInRound(5)
 		s.join("x", func(c *record.WorkerUp) { c.Has = []string{"label:gpu=yes"} })

@@ -11,34 +11,34 @@ import (
 )
 
 // onPlannedEnds is onEachLevel for the levels at which a planned end costs no round.
-func onPlannedEnds(t *testing.T, test func(*testing.T, *stretchScene)) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+func onPlannedEnds(t *testing.T, test func(*testing.T, *storeIntervalScene)) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		if s.state.Level >= since.PlannedEnds {
 			test(t, s)
 		}
 	})
 }
 
-func (s *stretchScene) drain(worker string) {
+func (s *storeIntervalScene) drain(worker string) {
 	s.t.Helper()
 	s.do(&record.DrainWorker{Worker: worker, Drain: true})
 }
 
 // leave lets a worker end without a further word.
-func (s *stretchScene) leave(worker string) {
+func (s *storeIntervalScene) leave(worker string) {
 	s.t.Helper()
 	s.do(&record.WorkerLost{Worker: worker, Incarnation: s.state.Worker(worker).Incarnation, Cause: "its connection broke"})
 }
 
 // endIn gives a worker a lifetime.
-func (s *stretchScene) endIn(worker string, lifetime int64) {
+func (s *storeIntervalScene) endIn(worker string, lifetime int64) {
 	s.t.Helper()
 	w := s.state.Worker(worker)
 	s.do(&record.WorkerOffers{Worker: worker, Incarnation: w.Incarnation, Offer: record.Offer{Amounts: w.Offer.Amounts, Ends: s.now + lifetime}})
 }
 
 // replaceWorker gives w other properties.
-func (s *stretchScene) replaceWorker(change func(*record.WorkerUp)) {
+func (s *storeIntervalScene) replaceWorker(change func(*record.WorkerUp)) {
 	s.t.Helper()
 	s.incarnation++
 	c := s.worker("w")
@@ -55,11 +55,11 @@ func asMachineOfLevel10(c *record.WorkerUp) {
 	c.Has = slices.DeleteFunc(c.Has, func(x string) bool { return x == "level:11" })
 }
 
-func (s *stretchScene) unstoredOn(worker string) int {
+func (s *storeIntervalScene) unstoredOn(worker string) int {
 	return s.state.UnstoredDrafts(s.state.Worker(worker))
 }
 
-func (s *stretchScene) wantHolders(want ...string) {
+func (s *storeIntervalScene) wantHolders(want ...string) {
 	s.t.Helper()
 	var got []string
 	for _, name := range trio {
@@ -71,7 +71,7 @@ func (s *stretchScene) wantHolders(want ...string) {
 }
 
 // spreadOverThree puts each member on its own worker, and runs the loop until the parts of round 5 are assigned.
-func (s *stretchScene) spreadOverThree() {
+func (s *storeIntervalScene) spreadOverThree() {
 	s.t.Helper()
 	s.replaceWorker(func(c *record.WorkerUp) { c.Slots = 1 })
 	for _, id := range []string{"x", "y"} {
@@ -84,7 +84,7 @@ func (s *stretchScene) spreadOverThree() {
 }
 
 // runRoundIn lets the present round take some time.
-func (s *stretchScene) runRoundIn(took int64) {
+func (s *storeIntervalScene) runRoundIn(took int64) {
 	s.t.Helper()
 	round := s.loop().RunningRound
 	s.wait(took)
@@ -95,7 +95,7 @@ func TestDrainOfAHolder(t *testing.T) {
 	forEachCase(t, map[string]record.Command{
 		"by itself":      &record.DrainWorker{Worker: "w", Drain: true},
 		"by an operator": &record.OrderWorker{Worker: "w", Order: record.OrderDrain},
-	}, func(t *testing.T, s *stretchScene, drain record.Command) {
+	}, func(t *testing.T, s *storeIntervalScene, drain record.Command) {
 		s.beginInRound(5)
 		s.do(s.worker("other"))
 		s.do(drain)
@@ -109,14 +109,14 @@ func TestDrainOfAHolder(t *testing.T) {
 		s.wantHolders("other", "other", "other")
 		s.leave("w")
 		s.runToRound(9)
-		s.wantRounds(record.Running, 6) // one ordinary round, and then a new stretch
+		s.wantRounds(record.Running, 6) // one ordinary round, and then a new store interval
 		s.wantSuccess()
 		s.wantLosses(0, "")
 	})
 }
 
 func TestLastWorkerStoresBeforeItLeaves(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.drain("w")
 		s.runIn(trio...)
@@ -135,7 +135,7 @@ func TestLastWorkerStoresBeforeItLeaves(t *testing.T) {
 }
 
 func TestLoopWithoutAWorkerAsksForNoUpgrade(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.leave("w")
 		if got := s.state.LoopWaitsFor("l", nil); !strings.HasSuffix(got, "there is none; start a worker that fits") {
@@ -145,7 +145,7 @@ func TestLoopWithoutAWorkerAsksForNoUpgrade(t *testing.T) {
 }
 
 func TestHoldersLeaveTogether(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()
 		workers := []string{"w", "x", "y"}
 		for _, id := range workers {
@@ -166,9 +166,9 @@ func TestHoldersLeaveTogether(t *testing.T) {
 }
 
 func TestHoldersLeaveOneAfterAnother(t *testing.T) {
-	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()
-		s.do(stretchedLoop(30, false))
+		s.do(intervalLoop(30, false))
 		for _, id := range []string{"w", "x", "y"} {
 			round := s.loop().RunningRound
 			s.drain(id)
@@ -186,9 +186,9 @@ func TestHoldersLeaveOneAfterAnother(t *testing.T) {
 
 // The tasks of the other members wait for the single slot here.
 func TestDrainFindsTheWaitingTasksOfDrafts(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.replaceWorker(func(c *record.WorkerUp) { c.Offer.CPUs = 1 })
-		loop := stretchedLoop(9, false)
+		loop := intervalLoop(9, false)
 		loop.Task.Options = &record.TaskOptions{Requires: &record.Requirements{Amounts: resources.Amounts{CPUs: 1}}}
 		s.do(loop)
 		s.runToRound(5)
@@ -201,7 +201,7 @@ func TestDrainFindsTheWaitingTasksOfDrafts(t *testing.T) {
 }
 
 func TestDrainKeepsTheLimitsOfAQueue(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.drain("w")
 		s.join("x", asANode)
@@ -219,7 +219,7 @@ func TestDrainKeepsTheLimitsOfAQueue(t *testing.T) {
 }
 
 func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.runIn("c0", "c1")
 		s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
@@ -240,14 +240,14 @@ func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
 }
 
 func TestShortDrainNamesItsRemedy(t *testing.T) {
-	returnPart := func(s *stretchScene) {
+	returnPart := func(s *storeIntervalScene) {
 		part := s.state.Head("c1")
 		s.do(&record.Return{Worker: "w", Incarnation: s.incarnation, Attempts: []record.AttemptRef{{Task: part.ID, Number: part.Attempt}}})
 	}
-	leave := func(s *stretchScene) { s.leave("w") }
+	leave := func(s *storeIntervalScene) { s.leave("w") }
 	for name, x := range map[string]struct {
 		worker func(*record.WorkerUp)
-		end    func(*stretchScene)
+		end    func(*storeIntervalScene)
 		remedy string
 	}{
 		"a returned task":     {asMachine, returnPart, "give it a longer --drain-timeout"},
@@ -256,7 +256,7 @@ func TestShortDrainNamesItsRemedy(t *testing.T) {
 		"a worker of release": {asMachineOfLevel10, returnPart, `its release does not wait, so first use "farm worker drain"`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+			onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 				s.replaceWorker(x.worker)
 				s.beginInRound(5)
 				s.drain("w")
@@ -269,7 +269,7 @@ func TestShortDrainNamesItsRemedy(t *testing.T) {
 }
 
 func TestDrainedWorkerThatDiesIsAnOrdinaryLoss(t *testing.T) {
-	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(s.worker("other"))
 		s.do(&record.OrderWorker{Worker: "w", Order: record.OrderDrain})
@@ -278,8 +278,8 @@ func TestDrainedWorkerThatDiesIsAnOrdinaryLoss(t *testing.T) {
 	})
 }
 
-func TestFirstTaskOfAStretchLeavesADrainingWorker(t *testing.T) {
-	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+func TestFirstTaskOfAStoreIntervalLeavesADrainingWorker(t *testing.T) {
+	onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(2)
 		s.do(s.worker("other"))
 		s.drain("w")
@@ -299,7 +299,7 @@ func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
 	forEachCase(t, map[string]row{
 		"this release":       {asMachine, record.EndMargin},
 		"an earlier release": {asMachineOfLevel10, record.EarlyEndMargin},
-	}, func(_ *testing.T, s *stretchScene, x row) {
+	}, func(_ *testing.T, s *storeIntervalScene, x row) {
 		if s.state.Level < since.PlannedEnds {
 			x.margin = record.EarlyEndMargin
 		}
@@ -313,7 +313,7 @@ func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
 	})
 }
 
-// Each row has a stretch of rounds 3 to 5, after a store that has taken some time.
+// Each row has a store interval of rounds 3 to 5, after a store that has taken some time.
 func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 	for name, x := range map[string]struct{ round, store, stated, needed int64 }{
 		"long rounds":       {round: 10 * minute, store: 3 * minute, needed: 26 * minute},
@@ -321,8 +321,8 @@ func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 		"a stated duration": {stated: minute, needed: minute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
-				loop := stretchedLoop(9, false)
+			onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
+				loop := intervalLoop(9, false)
 				loop.StoreEvery = record.MaxStoreEvery
 				s.do(&record.WorkerHost{Worker: "w", Incarnation: s.incarnation, DrainTimeout: 60 * minute})
 				if x.stated > 0 {
@@ -330,10 +330,10 @@ func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 				}
 				s.do(loop)
 				s.runToRound(2)
-				s.state.steps.Open["l"].Stretch.Wanted = record.ByFiles
+				s.state.steps.Open["l"].StoreInterval.Wanted = record.ByFiles
 				s.runToStore()
 				s.wait(x.store)
-				s.state.steps.Open["l"].Stretch.Wanted = record.NoCause // or the next round would be an ordinary one
+				s.state.steps.Open["l"].StoreInterval.Wanted = record.NoCause // or the next round would be an ordinary one
 				s.runToRound(3)
 				s.runRoundIn(x.round)
 
@@ -350,8 +350,8 @@ func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 }
 
 // Before its first store, a loop knows only the time of an ordinary round.
-func TestNoStretchBeginsThatAWorkerCannotFinish(t *testing.T) {
-	forEachCase(t, map[string]string{"the holder": "w", "another worker": "other"}, func(_ *testing.T, s *stretchScene, ending string) {
+func TestNoStoreIntervalBeginsThatAWorkerCannotFinish(t *testing.T) {
+	forEachCase(t, map[string]string{"the holder": "w", "another worker": "other"}, func(_ *testing.T, s *storeIntervalScene, ending string) {
 		s.beginInRound(1)
 		s.do(s.worker("other"))
 		s.endIn(ending, 45*minute)
@@ -368,7 +368,7 @@ func TestNoStretchBeginsThatAWorkerCannotFinish(t *testing.T) {
 func TestRoundThatDoesNotFitRunsElsewhere(t *testing.T) {
 	for name, bytes := range map[string]int{"small": 1, "large": 900 << 10} {
 		t.Run(name, func(t *testing.T) {
-			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+			onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 				s.beginInRound(1)
 				s.do(s.worker("other"))
 				s.endIn("w", 19*minute)
@@ -392,7 +392,7 @@ func TestEstimateForgetsAnOutlierSlowly(t *testing.T) {
 }
 
 func TestRisingLevelLetsADrainingWorkerStore(t *testing.T) {
-	s := newStretchScene(t)
+	s := newStoreIntervalScene(t)
 	s.beginInRound(5)
 	s.drain("w")
 	s.runToEnd()
@@ -401,13 +401,13 @@ func TestRisingLevelLetsADrainingWorkerStore(t *testing.T) {
 	s.wantRounds(record.Running, 5)
 }
 
-func TestEndOfAWorkerThatGetsNoMemberDelaysNoStretch(t *testing.T) {
+func TestEndOfAWorkerThatGetsNoMemberDelaysNoStoreInterval(t *testing.T) {
 	for name, drains := range map[string]bool{"it drains": true, "it lacks a need": false} {
 		t.Run(name, func(t *testing.T) {
-			onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+			onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 				other := s.worker("other")
 				other.Offer.Ends = s.now + 1
-				loop := stretchedLoop(9, false)
+				loop := intervalLoop(9, false)
 				if !drains {
 					other.Has = slices.DeleteFunc(other.Has, func(x string) bool { return x == "label:disk=ssd" })
 					loop.Task.Options = &record.TaskOptions{Needs: []string{"label:disk=ssd"}}
@@ -423,7 +423,7 @@ func TestEndOfAWorkerThatGetsNoMemberDelaysNoStretch(t *testing.T) {
 }
 
 func TestDrainWhileTheDisksAreFull(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.drain("w")
 		s.do(&record.SetFull{Reason: "the disks are full"})
@@ -443,7 +443,7 @@ func TestDrainWhileTheDisksAreFull(t *testing.T) {
 
 // Its time is not over, so the next report should name the real cause.
 func TestReturnForALackingNamespaceBlamesNoTimeout(t *testing.T) {
-	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.drain("w")
 		part := s.state.Head("c1")
@@ -454,7 +454,7 @@ func TestReturnForALackingNamespaceBlamesNoTimeout(t *testing.T) {
 }
 
 func TestDraftCountsBeforeItsStoreHasATask(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.drain("w")
 		s.runIn("c0", "c1", "c2", "c0", "c1")

@@ -8,9 +8,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// newDefaultScene returns a scene at the level from which each new loop has stretches.
-func newDefaultScene(t *testing.T) *stretchScene {
-	s := newStretchSceneOfLevel(t, since.DefaultStretches)
+// newDefaultScene returns a scene at the level from which each new loop has store intervals.
+func newDefaultScene(t *testing.T) *storeIntervalScene {
+	s := newStoreIntervalSceneOfLevel(t, since.DefaultStoreIntervals)
 	t.Cleanup(func() {
 		if err := CheckInvariants(s.state); err != nil {
 			t.Error(err)
@@ -20,7 +20,7 @@ func newDefaultScene(t *testing.T) *stretchScene {
 }
 
 // reportAlso applies the report of a namespace's first task with a further subtask, and loads the state again.
-func (s *stretchScene) reportAlso(namespace string, subtask *record.Submit) {
+func (s *storeIntervalScene) reportAlso(namespace string, subtask *record.Submit) {
 	s.t.Helper()
 	c := s.reportIn(namespace)
 	c.Submits = append(c.Submits, subtask)
@@ -28,7 +28,7 @@ func (s *stretchScene) reportAlso(namespace string, subtask *record.Submit) {
 	s.reload()
 }
 
-func (s *stretchScene) wantNoTask(id string) {
+func (s *storeIntervalScene) wantNoTask(id string) {
 	s.t.Helper()
 	if s.state.Task(id) != nil {
 		s.t.Fatalf("task %s exists, and the loop is %+v", id, s.loop())
@@ -137,7 +137,7 @@ func TestSubtaskDependsOnACallOfAFastPath(t *testing.T) {
 	}
 }
 
-func TestRoundThatNoStretchCanKeepIsAnOrdinaryOne(t *testing.T) {
+func TestRoundThatNoStoreIntervalCanKeepIsAnOrdinaryOne(t *testing.T) {
 	for name, change := range map[string]func(*record.Complete){
 		"a wait":                        func(c *record.Complete) { c.Status = record.Blocked },
 		"code that the worker refuses":  func(c *record.Complete) { c.Status, c.Undraftable = record.DraftLost, true },

@@ -8,7 +8,7 @@ import (
 )
 
 // failingLoop returns a scene whose loop has 40 rounds, and runs the tasks of a round.
-func failingLoop(t *testing.T, retries uint32, round uint64) *stretchScene {
+func failingLoop(t *testing.T, retries uint32, round uint64) *storeIntervalScene {
 	s := newDefaultScene(t)
 	c := loopOf(40, false)
 	c.Task.Retries = retries
@@ -18,7 +18,7 @@ func failingLoop(t *testing.T, retries uint32, round uint64) *stretchScene {
 }
 
 // wantFailedAfter checks that the loop ends with one failed task, and that its members show a round.
-func (s *stretchScene) wantFailedAfter(done uint64, failed *record.Task) {
+func (s *storeIntervalScene) wantFailedAfter(done uint64, failed *record.Task) {
 	s.t.Helper()
 	s.runToEnd()
 	s.wantRounds(record.Failed, done)
@@ -95,7 +95,7 @@ func TestStoppedLoopCatchesUp(t *testing.T) {
 	s.wantFailedAfter(16, failed)
 }
 
-func TestFailureInAStretchUsesOneRetry(t *testing.T) {
+func TestFailureInAStoreIntervalUsesOneRetry(t *testing.T) {
 	for _, retries := range []uint32{1, 3} {
 		s := failingLoop(t, retries, 17)
 		member := s.failInRound(17).Namespace
@@ -124,7 +124,7 @@ func TestRoundsAfterARetryAreOrdinaryForAWhile(t *testing.T) {
 	s.wantLosses(0, "")
 }
 
-func TestMessageOfADroppedStretchCanBeSkipped(t *testing.T) {
+func TestMessageOfADroppedStoreIntervalCanBeSkipped(t *testing.T) {
 	s := failingLoop(t, 0, 4)
 	s.runIn(trio...)
 	message := s.failInRound(4)

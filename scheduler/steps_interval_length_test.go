@@ -10,7 +10,7 @@ import (
 	"farm/scheduler/since"
 )
 
-func (s *stretchScene) wantStoreEvery(want int64) {
+func (s *storeIntervalScene) wantStoreEvery(want int64) {
 	s.t.Helper()
 	if got := s.loop().StoreEvery; got != want {
 		s.t.Fatalf("the interval is %d, want %d", got, want)
@@ -59,7 +59,7 @@ func TestRoundsThatAreLongerThanTheIntervalAreOrdinary(t *testing.T) {
 	}
 }
 
-func TestStretchesReturnAfterRoundsWithEffects(t *testing.T) {
+func TestStoreIntervalsReturnAfterRoundsWithEffects(t *testing.T) {
 	s := newDefaultScene(t)
 	s.do(loopOf(9, false))
 	for round := uint64(1); round <= 4; round++ {
@@ -72,7 +72,7 @@ func TestStretchesReturnAfterRoundsWithEffects(t *testing.T) {
 	s.wantRounds(record.Running, 5)
 }
 
-func TestLoopsThatMustNotRepeatHaveNoStretches(t *testing.T) {
+func TestLoopsThatMustNotRepeatHaveNoStoreIntervals(t *testing.T) {
 	for name, x := range map[string]struct {
 		options *record.TaskOptions
 		stated  int64
@@ -93,9 +93,9 @@ func TestLoopsThatMustNotRepeatHaveNoStretches(t *testing.T) {
 }
 
 func TestOnlyNewLoopsHaveTheDefault(t *testing.T) {
-	s := newStretchSceneOfLevel(t, record.FloorLevel)
+	s := newStoreIntervalSceneOfLevel(t, record.FloorLevel)
 	s.do(loopOf(9, false))
-	s.do(&record.RaiseLevel{Level: since.DefaultStretches})
+	s.do(&record.RaiseLevel{Level: since.DefaultStoreIntervals})
 	s.do(loopOf(10, false))
 	s.wantStoreEvery(0)
 
@@ -112,7 +112,7 @@ func TestOnlyNewLoopsHaveTheDefault(t *testing.T) {
 }
 
 // restartWorkerAs replaces the worker of a scene by a changed one.
-func (s *stretchScene) restartWorkerAs(change func(*record.WorkerUp)) {
+func (s *storeIntervalScene) restartWorkerAs(change func(*record.WorkerUp)) {
 	s.incarnation++
 	c := s.worker("w")
 	change(c)
@@ -123,7 +123,7 @@ func (s *stretchScene) restartWorkerAs(change func(*record.WorkerUp)) {
 func withoutSandbox(c *record.WorkerUp) { c.Has = append(c.Has, kinds.NoSandboxCapability("")) }
 
 func ofTheLastRelease(c *record.WorkerUp) {
-	c.Node, c.Has = "", slices.DeleteFunc(c.Has, func(has string) bool { return has == kinds.LevelCapability(since.DefaultStretches) })
+	c.Node, c.Has = "", slices.DeleteFunc(c.Has, func(has string) bool { return has == kinds.LevelCapability(since.DefaultStoreIntervals) })
 }
 
 func TestSomeWorkersHoldRoundsBackOnlyWithTheFlag(t *testing.T) {

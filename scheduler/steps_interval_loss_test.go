@@ -10,14 +10,14 @@ import (
 	"farm/scheduler/since"
 )
 
-// The worker compares the stretch and the count too. This is the second check.
+// The worker compares the store interval and the count too. This is the second check.
 func TestStoreOfAnotherDraftIsALoss(t *testing.T) {
-	forEachCase(t, map[string]func(c *record.Complete, earlierStretch uint64){
-		"an earlier stretch with the right count": func(c *record.Complete, earlier uint64) { c.Stretch = earlier },
+	forEachCase(t, map[string]func(c *record.Complete, earlierStoreInterval uint64){
+		"an earlier stretch with the right count": func(c *record.Complete, earlier uint64) { c.StoreInterval = earlier },
 		"the right stretch with a task too many":  func(c *record.Complete, _ uint64) { c.Draft++ },
-	}, func(_ *testing.T, s *stretchScene, spoil func(*record.Complete, uint64)) {
+	}, func(_ *testing.T, s *storeIntervalScene, spoil func(*record.Complete, uint64)) {
 		s.beginInRound(5)
-		earlier := s.state.DraftOf(s.state.Head("c0")).Stretch
+		earlier := s.state.DraftOf(s.state.Head("c0")).StoreInterval
 		s.wait(storeEvery)
 		s.runToRound(9)
 		s.runToStore()
@@ -35,7 +35,7 @@ func TestStoreOfAnotherDraftIsALoss(t *testing.T) {
 func TestFaultOfTheWorkerIsALoss(t *testing.T) {
 	forEachCase(t, map[string]record.Status{
 		"draft lost": record.DraftLost, "unfit": record.Unfit, "disturbed": record.Disturbed, "elsewhere": record.Elsewhere,
-	}, func(_ *testing.T, s *stretchScene, status record.Status) {
+	}, func(_ *testing.T, s *storeIntervalScene, status record.Status) {
 		s.beginInRound(5)
 		c := s.reportIn("c1")
 		c.Status, c.Cause = status, "no memory"
@@ -45,9 +45,9 @@ func TestFaultOfTheWorkerIsALoss(t *testing.T) {
 }
 
 func TestStoreEndsTheLossesInARow(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(2)
-		s.loseStretches(3)
+		s.loseStoreIntervals(3)
 		if x := s.loop(); x.LossesInRow != 3 {
 			t.Errorf("before the store, the loop is %+v", x)
 		}
@@ -59,7 +59,7 @@ func TestStoreEndsTheLossesInARow(t *testing.T) {
 }
 
 func TestLateReportDoesNotDisturbTheRepeatedRound(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		late := s.reportIn("c1")
 		s.loseDraft()
@@ -71,7 +71,7 @@ func TestLateReportDoesNotDisturbTheRepeatedRound(t *testing.T) {
 }
 
 func TestLossLeavesNoResultOfADroppedRound(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.runIn("c1")
 		s.loseDraft()
@@ -84,8 +84,8 @@ func TestLossLeavesNoResultOfADroppedRound(t *testing.T) {
 }
 
 // The tasks that wait for their removal must not run on the committed variables meanwhile.
-func TestLostStretchIsDroppedInPortions(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+func TestLostStoreIntervalIsDroppedInPortions(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.nextEntry()
@@ -101,11 +101,11 @@ func TestLostStretchIsDroppedInPortions(t *testing.T) {
 	})
 }
 
-// A member without variables exists only from its first part of the stretch on, unless a layout gives
-// it a holder. A queue with a limit has no layout.
+// A member without variables exists only from its first part of the store interval on, unless a
+// layout gives it a holder. A queue with a limit has no layout.
 func TestLossBeforeAMemberExists(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
-		loop := stretchedLoop(9, false)
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
+		loop := intervalLoop(9, false)
 		loop.Group = []string{"c0", "empty"}
 		s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(8))})
 		s.do(loop)
@@ -124,7 +124,7 @@ func TestLossBeforeAMemberExists(t *testing.T) {
 }
 
 func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.loseDraft()
@@ -143,7 +143,7 @@ func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 }
 
 func TestReportedDraftsAreDroppedInPortions(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		large := logDelta(strings.Repeat("x", s.smallPortion()))
 		s.runToStore()
@@ -161,8 +161,8 @@ func TestReportedDraftsAreDroppedInPortions(t *testing.T) {
 }
 
 // A user who sees the failure can resume at once.
-func TestLoopFailsOnlyWhenItsStretchIsDropped(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+func TestLoopFailsOnlyWhenItsStoreIntervalIsDropped(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.runIn("c0", "c1")
@@ -174,10 +174,10 @@ func TestLoopFailsOnlyWhenItsStretchIsDropped(t *testing.T) {
 
 // A worker that ends a task itself, for example at its timeout, need not name the draft.
 func TestFailureWithoutADraftIsNoLoss(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		c := asFailure(s.reportIn("c1"))
-		c.Stretch, c.Draft = 0, 0
+		c.StoreInterval, c.Draft = 0, 0
 		s.do(c)
 		s.wantFailureIn(5)
 		s.wantLosses(0, "")
@@ -185,8 +185,8 @@ func TestFailureWithoutADraftIsNoLoss(t *testing.T) {
 }
 
 func TestFailureAfterARepairIsAnOrdinaryOne(t *testing.T) {
-	beforeTheDefault(t, func(t *testing.T, s *stretchScene) {
-		s.do(stretchedLoop(9, false))
+	beforeTheDefault(t, func(t *testing.T, s *storeIntervalScene) {
+		s.do(intervalLoop(9, false))
 		s.do(&record.Retry{ID: s.failInRound(5).ID})
 		failed := s.failInRound(2)
 		s.runToEnd()
@@ -199,11 +199,11 @@ func TestFailureAfterARepairIsAnOrdinaryOne(t *testing.T) {
 }
 
 func TestRetriesDoNotRepeatAFinalFailure(t *testing.T) {
-	forEachCase(t, map[string]func(*stretchScene, *record.Complete){
-		"the user has cancelled the task": func(s *stretchScene, c *record.Complete) { s.do(&record.Cancel{ID: c.Task}) },
-		"the report is refused":           func(_ *stretchScene, c *record.Complete) { c.Outcome = make([]byte, record.MaxOutcome+1) },
-	}, func(_ *testing.T, s *stretchScene, makeFinal func(*stretchScene, *record.Complete)) {
-		loop := stretchedLoop(9, false)
+	forEachCase(t, map[string]func(*storeIntervalScene, *record.Complete){
+		"the user has cancelled the task": func(s *storeIntervalScene, c *record.Complete) { s.do(&record.Cancel{ID: c.Task}) },
+		"the report is refused":           func(_ *storeIntervalScene, c *record.Complete) { c.Outcome = make([]byte, record.MaxOutcome+1) },
+	}, func(_ *testing.T, s *storeIntervalScene, makeFinal func(*storeIntervalScene, *record.Complete)) {
+		loop := intervalLoop(9, false)
 		loop.Task.Retries = 3
 		s.do(loop)
 		s.runToRound(5)
@@ -214,14 +214,14 @@ func TestRetriesDoNotRepeatAFinalFailure(t *testing.T) {
 	})
 }
 
-func TestFailureDropsTheStretch(t *testing.T) {
+func TestFailureDropsTheStoreInterval(t *testing.T) {
 	for name, repair := range map[string]func(id string) record.Command{
 		"retry":  func(id string) record.Command { return &record.Retry{ID: id} },
-		"resume": func(string) record.Command { return stretchedLoop(9, true) },
+		"resume": func(string) record.Command { return intervalLoop(9, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStretchScene(t)
-			s.do(stretchedLoop(9, false))
+			s := newStoreIntervalScene(t)
+			s.do(intervalLoop(9, false))
 			failed := s.failInRound(7)
 			s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 			s.wantRounds(record.Failed, 1)
@@ -234,7 +234,7 @@ func TestFailureDropsTheStretch(t *testing.T) {
 				t.Errorf("readers learn of the loops %q, and the parts are %q", loops, x.CellIDs)
 			}
 			s.do(repair(failed.ID))
-			s.do(stretchedLoop(9, false))
+			s.do(intervalLoop(9, false))
 			s.runToEnd()
 			s.wantRounds(record.Succeeded, 9)
 		})
@@ -242,9 +242,9 @@ func TestFailureDropsTheStretch(t *testing.T) {
 }
 
 // The repeated rounds would send the message again, so its removal must not seem to work.
-func TestMessageOfADroppedStretchIsNotSkipped(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
+func TestMessageOfADroppedStoreIntervalIsNotSkipped(t *testing.T) {
+	s := newStoreIntervalScene(t)
+	s.do(intervalLoop(9, false))
 	s.runToRound(4)
 	for _, part := range s.heads() {
 		s.do(s.run(part))
@@ -255,9 +255,9 @@ func TestMessageOfADroppedStretchIsNotSkipped(t *testing.T) {
 	s.wantRounds(record.Failed, 1)
 }
 
-func TestRetriesRepeatTheStretch(t *testing.T) {
-	s := newStretchScene(t)
-	c := stretchedLoop(9, false)
+func TestRetriesRepeatTheStoreInterval(t *testing.T) {
+	s := newStoreIntervalScene(t)
+	c := intervalLoop(9, false)
 	c.Task.Retries = 1
 	s.do(c)
 	s.failInRound(6)
@@ -269,22 +269,22 @@ func TestRetriesRepeatTheStretch(t *testing.T) {
 	s.wantRounds(record.Failed, 3)
 }
 
-// Whatever is lost, the namespaces show one round between two stretches, and the loop ends.
+// Whatever is lost, the namespaces show one round between two store intervals, and the loop ends.
 func TestLossesChangeNoResult(t *testing.T) {
 	const rounds = 25
 	for seed := range seeds.Range(30, 300) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		s := newStretchScene(t)
+		s := newStoreIntervalScene(t)
 		if seed%2 == 0 {
 			s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
 		}
-		s.do(stretchedLoop(rounds, false))
+		s.do(intervalLoop(rounds, false))
 		for i := 0; s.loop().State == record.Running; i++ {
 			if i == 100_000 {
 				t.Fatalf("seed %d: the loop does not end: %+v", seed, s.loop())
 			}
 			s.disturb(rnd)
-			if x := s.state.steps.Open["l"]; x != nil && x.Stretch.CanBeLost() {
+			if x := s.state.steps.Open["l"]; x != nil && x.StoreInterval.CanBeLost() {
 				s.wantRounds(record.Running, x.Done)
 			}
 		}
@@ -296,7 +296,7 @@ func TestLossesChangeNoResult(t *testing.T) {
 }
 
 // disturb lets one thing happen, which is usually the report of a task.
-func (s *stretchScene) disturb(rnd *rand.Rand) {
+func (s *storeIntervalScene) disturb(rnd *rand.Rand) {
 	list := s.heads()
 	switch choice := rnd.IntN(100); {
 	case choice < 1:
@@ -317,7 +317,7 @@ func (s *stretchScene) disturb(rnd *rand.Rand) {
 }
 
 func TestDroppedTasksCountAsNoCancellations(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		wantCancelled := func(byUsers, dropped uint64) {
 			t.Helper()
 			if s.state.Level < since.UncountedDrops {

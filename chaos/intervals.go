@@ -14,29 +14,30 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "stretches" runs one loop with stretches, and kills processes, workers and nodes
-// between its stores and during them. The loop must go on by itself after each kill. Its namespaces
-// must show exactly the stored round, both while it runs ahead and when it has stopped. Finally the
-// loop must reach its last round, although no stretch lives as long as its interval.
+// The scenario "stretches" runs one loop with store intervals, and kills processes, workers and
+// nodes between its stores and during them. The loop must go on by itself after each kill. Its
+// namespaces must show exactly the stored round, both while it runs ahead and when it has stopped.
+// Finally the loop must reach its last round, although no interval lives as long as its interval.
 
 const (
-	// With the short interval, stores follow each other. With the long one, a stretch lasts until its
-	// kill, however slow the machine is.
-	shortStretch = 300 * time.Millisecond
-	longStretch  = 24 * time.Hour
-	// defaultStretch leaves the interval to farm.
-	defaultStretch = time.Duration(0)
-	// stretchRetries lets the loop survive the kill of a process in which one of its tasks runs.
-	stretchRetries = 5
+	// With the short interval, stores follow each other. With the long one, a store interval lasts
+	// until its kill, however slow the machine is.
+	shortStoreInterval = 300 * time.Millisecond
+	longStoreInterval  = 24 * time.Hour
+	// defaultStoreInterval leaves the interval to farm.
+	defaultStoreInterval = time.Duration(0)
+	// storeIntervalRetries lets the loop survive the kill of a process in which one of its tasks
+	// runs.
+	storeIntervalRetries = 5
 	// finalRounds is the number of rounds that the loop must finish under constant kills.
 	finalRounds = 8
 )
 
-// stretchKills are the faults in one loop.
-var stretchKills = []faultFunc{killProcesses, restartMachine, killLeader, killFarm}
+// storeIntervalKills are the faults in one loop.
+var storeIntervalKills = []faultFunc{killProcesses, restartMachine, killLeader, killFarm}
 
-// stretchRun is one loop of stretchSource.
-type stretchRun struct {
+// storeIntervalRun is one loop of storeIntervalSource.
+type storeIntervalRun struct {
 	x     *run
 	farm  *tasks.Client
 	group *tasks.View
@@ -47,17 +48,17 @@ type stretchRun struct {
 	compared, killedStores int
 }
 
-// stretchCode returns the tasks that prepare a member and that run one round.
-type stretchCode func(context.Context, *run) (begin, round tasks.Task, err error)
+// storeIntervalCode returns the tasks that prepare a member and that run one round.
+type storeIntervalCode func(context.Context, *run) (begin, round tasks.Task, err error)
 
-func stretchCells(_ context.Context, x *run) (begin, round tasks.Task, err error) {
-	begin = x.load.withEngine(tasks.Task{Source: stretchCell() + "Begin()"})
+func storeIntervalCells(_ context.Context, x *run) (begin, round tasks.Task, err error) {
+	begin = x.load.withEngine(tasks.Task{Source: storeIntervalCell() + "Begin()"})
 	return begin, tasks.Task{Source: "Round()"}, nil
 }
 
-func stretchMethods(ctx context.Context, x *run) (begin, round tasks.Task, err error) {
+func storeIntervalMethods(ctx context.Context, x *run) (begin, round tasks.Task, err error) {
 	dir := filepath.Join(x.dir, "part")
-	files := map[string][]byte{"go.mod": []byte("module part\n\ngo 1.26\n"), "part.go": []byte(stretchPackage())}
+	files := map[string][]byte{"go.mod": []byte("module part\n\ngo 1.26\n"), "part.go": []byte(storeIntervalPackage())}
 	if err := writeFiles(dir, files); err != nil {
 		return begin, round, err
 	}
@@ -68,14 +69,14 @@ func stretchMethods(ctx context.Context, x *run) (begin, round tasks.Task, err e
 	return program.Method("Part.Begin"), program.Method("Part.Round"), nil
 }
 
-// duringStretches returns the fault that runs the loop with some code and an interval.
-func duringStretches(code stretchCode, every time.Duration) faultFunc {
+// duringStoreIntervals returns the fault that runs the loop with some code and an interval.
+func duringStoreIntervals(code storeIntervalCode, every time.Duration) faultFunc {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		s, err := prepareStretches(ctx, x, code, every)
+		s, err := prepareStoreIntervals(ctx, x, code, every)
 		if err != nil {
 			return "", err
 		}
-		for _, kill := range stretchKills {
+		for _, kill := range storeIntervalKills {
 			if err := s.survive(ctx, kill, r); err != nil {
 				return "", err
 			}
@@ -92,13 +93,13 @@ func duringStretches(code stretchCode, every time.Duration) faultFunc {
 	}
 }
 
-func prepareStretches(ctx context.Context, x *run, code stretchCode, every time.Duration) (*stretchRun, error) {
+func prepareStoreIntervals(ctx context.Context, x *run, code storeIntervalCode, every time.Duration) (*storeIntervalRun, error) {
 	begin, round, err := code(ctx, x)
 	if err != nil {
 		return nil, err
 	}
-	s := &stretchRun{x: x, farm: x.load.clients[0], task: round, seen: &tasks.Loop{}, every: every}
-	s.task.ID, s.task.Retries = fmt.Sprint("stretch", x.lastNumber.Add(1)), stretchRetries
+	s := &storeIntervalRun{x: x, farm: x.load.clients[0], task: round, seen: &tasks.Loop{}, every: every}
+	s.task.ID, s.task.Retries = fmt.Sprint("stretch", x.lastNumber.Add(1)), storeIntervalRetries
 	if s.group, err = s.farm.Select(ctx, fmt.Sprintf("%s-{1..%d}", s.task.ID, x.scenario.contexts)); err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func prepareStretches(ctx context.Context, x *run, code stretchCode, every time.
 }
 
 // start starts or continues the loop.
-func (s *stretchRun) start(ctx context.Context, rounds int, every time.Duration) error {
+func (s *storeIntervalRun) start(ctx context.Context, rounds int, every time.Duration) error {
 	_, err := s.group.Step(ctx, s.task, tasks.StepOptions{Rounds: rounds, StoreEvery: every, Detach: true})
 	return err
 }
@@ -117,7 +118,7 @@ func isAhead(l *tasks.Loop) bool { return l.RunningRound > l.Done+1 && !l.Storin
 
 // survive lets the loop meet a kill between two stores, and one during a store. It then stops the loop.
 // A short scenario has only one of the two kills.
-func (s *stretchRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) error {
+func (s *storeIntervalRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) error {
 	moments := []func(context.Context) error{s.compareAhead, s.awaitStore}
 	r.Shuffle(len(moments), func(i, j int) { moments[i], moments[j] = moments[j], moments[i] })
 	if s.x.scenario.short {
@@ -143,8 +144,9 @@ func (s *stretchRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) 
 	return s.compareEnd(ctx, tasks.Cancelled)
 }
 
-// finishUnderKills lets the loop run its last rounds, and kills the processes of each stretch.
-func (s *stretchRun) finishUnderKills(ctx context.Context, r *rand.Rand) error {
+// finishUnderKills lets the loop run its last rounds, and kills the processes of each store
+// interval.
+func (s *storeIntervalRun) finishUnderKills(ctx context.Context, r *rand.Rand) error {
 	if err := s.start(ctx, s.seen.Done+finalRounds, s.every); err != nil {
 		return err
 	}
@@ -163,7 +165,7 @@ func (s *stretchRun) finishUnderKills(ctx context.Context, r *rand.Rand) error {
 }
 
 // look updates seen, and reports whether the farm has answered.
-func (s *stretchRun) look(ctx context.Context) bool {
+func (s *storeIntervalRun) look(ctx context.Context) bool {
 	l, err := s.farm.Loop(ctx, s.task.ID)
 	if err != nil {
 		return false
@@ -176,7 +178,7 @@ func (s *stretchRun) look(ctx context.Context) bool {
 }
 
 // await waits until the loop has some state. A loop that fails or stands still breaks a promise.
-func (s *stretchRun) await(ctx context.Context, what string, isReached func(*tasks.Loop) bool) error {
+func (s *storeIntervalRun) await(ctx context.Context, what string, isReached func(*tasks.Loop) bool) error {
 	err := s.x.waitUntil(ctx, "the loop "+what, func() bool {
 		return s.look(ctx) && (s.seen.State == tasks.Failed || isReached(s.seen))
 	})
@@ -190,7 +192,7 @@ func (s *stretchRun) await(ctx context.Context, what string, isReached func(*tas
 }
 
 // awaitProgress waits until the loop has finished a round that it began after this call.
-func (s *stretchRun) awaitProgress(ctx context.Context) error {
+func (s *storeIntervalRun) awaitProgress(ctx context.Context) error {
 	if err := s.await(ctx, "answers", func(*tasks.Loop) bool { return true }); err != nil {
 		return err
 	}
@@ -203,8 +205,8 @@ func (s *stretchRun) awaitProgress(ctx context.Context) error {
 
 // awaitStore lets the loop store often, and waits for a store. That can be shorter than a pause of
 // waitUntil, so the wait also ends after some missed stores.
-func (s *stretchRun) awaitStore(ctx context.Context) error {
-	if err := s.start(ctx, endlessRounds, shortStretch); err != nil {
+func (s *storeIntervalRun) awaitStore(ctx context.Context) error {
+	if err := s.start(ctx, endlessRounds, shortStoreInterval); err != nil {
 		return err
 	}
 	const maxMissed = 4
@@ -223,8 +225,8 @@ func (s *stretchRun) awaitStore(ctx context.Context) error {
 }
 
 // compareAhead lets the loop run ahead of its namespaces, and checks them. A reading counts only if
-// the same stretch was open before and after it.
-func (s *stretchRun) compareAhead(ctx context.Context) error {
+// the same store interval was open before and after it.
+func (s *storeIntervalRun) compareAhead(ctx context.Context) error {
 	if err := s.start(ctx, endlessRounds, s.every); err != nil {
 		return err
 	}
@@ -239,16 +241,16 @@ func (s *stretchRun) compareAhead(ctx context.Context) error {
 		if err != nil || !s.look(ctx) {
 			return false
 		}
-		isSameStretch := isAhead(s.seen) && s.seen.Done == before.Done && s.seen.Losses == before.Losses
-		if isSameStretch {
+		isSameStoreInterval := isAhead(s.seen) && s.seen.Done == before.Done && s.seen.Losses == before.Losses
+		if isSameStoreInterval {
 			s.compare(parts)
 		}
-		return isSameStretch
+		return isSameStoreInterval
 	})
 }
 
 // compareEnd waits until the loop has ended with some state, and checks its namespaces.
-func (s *stretchRun) compareEnd(ctx context.Context, end tasks.State) error {
+func (s *storeIntervalRun) compareEnd(ctx context.Context, end tasks.State) error {
 	if err := s.await(ctx, "is "+string(end), func(l *tasks.Loop) bool { return l.State == end }); err != nil {
 		return err
 	}
@@ -266,7 +268,7 @@ type storedPart struct {
 }
 
 // read returns the variables of all members.
-func (s *stretchRun) read(ctx context.Context) ([]storedPart, error) {
+func (s *storeIntervalRun) read(ctx context.Context) ([]storedPart, error) {
 	parts := make([]storedPart, len(s.group.Names()))
 	for i, name := range s.group.Names() {
 		p := &parts[i]
@@ -280,7 +282,7 @@ func (s *stretchRun) read(ctx context.Context) ([]storedPart, error) {
 }
 
 // compare checks that the members show the stored round of seen.
-func (s *stretchRun) compare(parts []storedPart) {
+func (s *storeIntervalRun) compare(parts []storedPart) {
 	s.compared++
 	id, stored := s.task.ID, s.seen.Done
 	var got []float64

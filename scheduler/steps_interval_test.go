@@ -10,18 +10,18 @@ import (
 	"farm/scheduler/since"
 )
 
-func TestEventsThatEndAStretch(t *testing.T) {
+func TestEventsThatEndAStoreInterval(t *testing.T) {
 	for name, x := range map[string]struct {
-		event func(*stretchScene)
+		event func(*storeIntervalScene)
 		state record.TaskState
 	}{
-		"the time is over":     {func(s *stretchScene) { s.wait(60 * record.Second) }, record.Running},
-		"a stop":               {func(s *stretchScene) { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }, record.Cancelled},
-		"the flag is left out": {func(s *stretchScene) { s.do(loopOf(100, false)) }, record.Running},
-		"the worker will leave": {func(s *stretchScene) {
+		"the time is over":     {func(s *storeIntervalScene) { s.wait(60 * record.Second) }, record.Running},
+		"a stop":               {func(s *storeIntervalScene) { s.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) }, record.Cancelled},
+		"the flag is left out": {func(s *storeIntervalScene) { s.do(loopOf(100, false)) }, record.Running},
+		"the worker will leave": {func(s *storeIntervalScene) {
 			s.do(&record.WorkerOffers{Worker: "w", Incarnation: s.incarnation, Offer: record.Offer{Ends: s.now + record.Second}})
 		}, record.Running},
-		"all vote": {func(s *stretchScene) {
+		"all vote": {func(s *storeIntervalScene) {
 			for _, part := range s.heads() {
 				c := s.run(part)
 				c.VotesToStop = true
@@ -30,8 +30,8 @@ func TestEventsThatEndAStretch(t *testing.T) {
 		}, record.Succeeded},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStretchScene(t)
-			s.do(stretchedLoop(100, false))
+			s := newStoreIntervalScene(t)
+			s.do(intervalLoop(100, false))
 			s.runToRound(5)
 			x.event(s)
 			s.runUntil(func(x *record.StepInfo) bool { return x.Done > 1 })
@@ -40,9 +40,9 @@ func TestEventsThatEndAStretch(t *testing.T) {
 	}
 }
 
-func TestFilesEndAStretch(t *testing.T) {
+func TestFilesEndAStoreInterval(t *testing.T) {
 	s := newBank(t)
-	s.want(record.OK, "", &record.RaiseLevel{Level: since.StoredStretches})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.StoredIntervals})
 	has := append(slices.Clone(runsEverything), "level:10", "level:9")
 	slices.Sort(has)
 	s.want(record.OK, "", &record.WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: has})
@@ -51,7 +51,7 @@ func TestFilesEndAStretch(t *testing.T) {
 	for _, c := range []record.Complete{{}, {}, {Files: ManifestOf("frame")}, {}} { // the last one stores
 		task := s.state.Head("plate")
 		d := s.state.DraftOf(task)
-		c.Status, c.Stretch, c.Draft = record.Success, d.Stretch, d.Count
+		c.Status, c.StoreInterval, c.Draft = record.Success, d.StoreInterval, d.Count
 		s.report(task.ID, c)
 	}
 	if x := s.state.StepInfo("l", nil); x.Done != 3 || x.RunningRound != 4 {
@@ -60,8 +60,8 @@ func TestFilesEndAStretch(t *testing.T) {
 }
 
 func TestOnlyStoredRoundsLeaveTheGroup(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
+	s := newStoreIntervalScene(t)
+	s.do(intervalLoop(9, false))
 	s.runToRound(4)
 	s.sendsTo = "outside"
 	s.runUntil(func(*record.StepInfo) bool { return s.state.Head("outside") != nil })
@@ -74,8 +74,9 @@ func TestOnlyStoredRoundsLeaveTheGroup(t *testing.T) {
 	s.wantRounds(record.Succeeded, 9)
 }
 
-// wantInterval checks the length of the stretch that has just begun, and runs it to its store.
-func (s *stretchScene) wantInterval(length int64) {
+// wantInterval checks the length of the store interval that has just begun, and runs it to its
+// store.
+func (s *storeIntervalScene) wantInterval(length int64) {
 	s.t.Helper()
 	done := s.loop().Done
 	s.waitAsShortRounds(length - 1)
@@ -86,8 +87,9 @@ func (s *stretchScene) wantInterval(length int64) {
 	s.wantRounds(record.Running, done+2)
 }
 
-// loseStretches loses some stretches in a row, and runs the loop to the beginning of the next one.
-func (s *stretchScene) loseStretches(count int) {
+// loseStoreIntervals loses some store intervals in a row, and runs the loop to the beginning of the
+// next one.
+func (s *storeIntervalScene) loseStoreIntervals(count int) {
 	s.t.Helper()
 	for range count {
 		s.loseDraft()
@@ -104,18 +106,18 @@ func TestLossHalvesTheInterval(t *testing.T) {
 		"no loss":    {0, storeEvery},
 		"one loss":   {1, storeEvery / 2},
 		"two losses": {2, storeEvery / 4},
-	}, func(_ *testing.T, s *stretchScene, x row) {
+	}, func(_ *testing.T, s *storeIntervalScene, x row) {
 		s.beginInRound(2)
-		s.loseStretches(x.losses)
+		s.loseStoreIntervals(x.losses)
 		s.wantInterval(x.want)
 	})
 }
 
 func TestStoreDoublesTheIntervalUpToTheFlag(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
-		s.do(stretchedLoop(100, false))
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
+		s.do(intervalLoop(100, false))
 		s.runToRound(2)
-		s.loseStretches(2)
+		s.loseStoreIntervals(2)
 		s.wantInterval(storeEvery / 4)
 		s.wantInterval(storeEvery / 2)
 		s.wantInterval(storeEvery)
@@ -125,18 +127,18 @@ func TestStoreDoublesTheIntervalUpToTheFlag(t *testing.T) {
 
 // The resumption may bring other code, whose faults only an ordinary round explains.
 func TestFirstRoundAfterAResumptionIsOrdinary(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(3)
 		s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 		s.runToEnd()
-		s.do(stretchedLoop(9, true))
+		s.do(intervalLoop(9, true))
 		s.runToRound(8)
 		s.wantRounds(record.Running, 4)
 	})
 }
 
-func TestCommandWithoutTheFlagEndsTheStretches(t *testing.T) {
-	beforeTheDefault(t, func(_ *testing.T, s *stretchScene) {
+func TestCommandWithoutTheFlagEndsTheStoreIntervals(t *testing.T) {
+	beforeTheDefault(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(3)
 		s.do(loopOf(9, false))
 		s.runToRound(5)
@@ -145,9 +147,10 @@ func TestCommandWithoutTheFlagEndsTheStretches(t *testing.T) {
 	})
 }
 
-// The round waits for its first part here, which a stop takes back in a loop without stretches.
-func TestStopBetweenTwoRoundsKeepsTheStretch(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+// The round waits for its first part here, which a stop takes back in a loop without store
+// intervals.
+func TestStopBetweenTwoRoundsKeepsTheStoreInterval(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(4)
 		s.runIn("c0", "c1", "c2", "c0", "c1")
 		s.state.useUpPortions()
@@ -158,8 +161,8 @@ func TestStopBetweenTwoRoundsKeepsTheStretch(t *testing.T) {
 	})
 }
 
-func TestFullMemoryEndsAStretch(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+func TestFullMemoryEndsAStoreInterval(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.runIn(trio...) // the parts, whose messages would wait for memory
 		s.do(&record.SetMemory{Bytes: 1, Node: "n"})
@@ -172,7 +175,7 @@ func TestFullMemoryEndsAStretch(t *testing.T) {
 }
 
 func TestLossNamesTheFullMemory(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.SetMemory{Bytes: 1, Node: "n"})
 		s.do(s.reportWithMessages(10))
@@ -187,10 +190,10 @@ func TestLossNamesTheFullMemory(t *testing.T) {
 }
 
 func TestWorkerOfAnEarlierLevelGetsNoTaskOfTheLoop(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.incarnation++
 		s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: s.incarnation, Slots: 8, Has: []string{"level:9"}})
-		s.do(stretchedLoop(9, false))
+		s.do(intervalLoop(9, false))
 		if list := s.state.Assigned("w"); len(list) > 0 {
 			t.Fatalf("the worker has got %s", list[0].ID)
 		}
@@ -206,7 +209,7 @@ func TestUnsuitableMessageWaitsForAStore(t *testing.T) {
 		"a further need":  {Needs: []string{"label:disk=ssd"}},
 		"a dependency":    {Timing: record.Timing{After: []string{"init-c0"}, AfterWhen: record.AllFinished}},
 		"an import":       {Sharing: importing([]string{"other"}, nil)},
-	}, func(_ *testing.T, s *stretchScene, options *record.TaskOptions) {
+	}, func(_ *testing.T, s *storeIntervalScene, options *record.TaskOptions) {
 		s.beginInRound(5)
 		s.wantStoreBeforeMessage(options.Clone())
 	})
@@ -214,7 +217,7 @@ func TestUnsuitableMessageWaitsForAStore(t *testing.T) {
 
 // The draft is in the process of the methods, and a cell runs in another process.
 func TestMessageOfAnotherKindWaitsForAStore(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(s.loopOfMethods(9))
 		s.runToRound(5)
 		s.wantStoreBeforeMessage(nil)
@@ -223,7 +226,7 @@ func TestMessageOfAnotherKindWaitsForAStore(t *testing.T) {
 
 // wantStoreBeforeMessage lets c0 send a cell with some options in round 5, and checks that all
 // members are stored when that message starts.
-func (s *stretchScene) wantStoreBeforeMessage(options *record.TaskOptions) {
+func (s *storeIntervalScene) wantStoreBeforeMessage(options *record.TaskOptions) {
 	s.t.Helper()
 	c := s.reportIn("c0")
 	message := &record.Submit{ID: c.Task + "/1", Namespace: "c1", Kind: record.Run, Body: []byte("m5"), Options: options}
@@ -238,7 +241,7 @@ func (s *stretchScene) wantStoreBeforeMessage(options *record.TaskOptions) {
 }
 
 func TestMessageWithTheNeedsOfThePartsRunsOnTheDraft(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		loop := s.loopOfMethods(9) // its messages get the architecture of the program as a need
 		loop.Task.Options.Requires = &record.Requirements{Amounts: resources.Amounts{CPUs: 1}}
 		s.do(loop)
@@ -249,7 +252,7 @@ func TestMessageWithTheNeedsOfThePartsRunsOnTheDraft(t *testing.T) {
 }
 
 func TestFilesDoNotHideAMessageThatLeavesTheGroup(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(s.loopOfMethods(9))
 		s.runToRound(5)
 		s.sendsTo = "outside"
@@ -265,7 +268,7 @@ func TestFilesDoNotHideAMessageThatLeavesTheGroup(t *testing.T) {
 }
 
 func TestLoopExplainsEarlyStoresWhileTheyLast(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		wantReason := func(round uint64, want string) {
 			t.Helper()
 			s.runToRound(round)
@@ -273,7 +276,7 @@ func TestLoopExplainsEarlyStoresWhileTheyLast(t *testing.T) {
 				t.Errorf("in round %d the loop stores because %q, want %q", round, got, want)
 			}
 		}
-		s.do(stretchedLoop(100, false))
+		s.do(intervalLoop(100, false))
 		s.runToRound(3)
 		for _, first := range []uint64{3, 7} {
 			s.do(&record.WorkerOffers{Worker: "w", Incarnation: s.incarnation, Offer: record.Offer{Ends: s.now + record.Second}})
@@ -286,7 +289,7 @@ func TestLoopExplainsEarlyStoresWhileTheyLast(t *testing.T) {
 }
 
 func TestLoopWithoutTheFlagExplainsNoStores(t *testing.T) {
-	beforeTheDefault(t, func(t *testing.T, s *stretchScene) {
+	beforeTheDefault(t, func(t *testing.T, s *storeIntervalScene) {
 		s.sendsTo = "outside"
 		s.beginInRound(6)
 		if s.loop().StoresBecause == "" {
@@ -299,15 +302,16 @@ func TestLoopWithoutTheFlagExplainsNoStores(t *testing.T) {
 	})
 }
 
-// Such a loop stores nothing about stretches, and a node that restarts must agree with the others.
-func TestLoopThatLosesTheFlagBeforeItsFirstStretchForgetsIt(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+// Such a loop stores nothing about store intervals, and a node that restarts must agree with the
+// others.
+func TestLoopThatLosesTheFlagBeforeItsFirstStoreIntervalForgetsIt(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.deployTo("c1")
 		s.beginInRound(3)
 		s.do(loopOf(9, false))
-		before := s.loop().StretchInfo
+		before := s.loop().StoreIntervalInfo
 		s.reload()
-		if after := s.loop().StretchInfo; after != before {
+		if after := s.loop().StoreIntervalInfo; after != before {
 			t.Errorf("a restart turns %+v into %+v", before, after)
 		}
 	})
@@ -315,7 +319,7 @@ func TestLoopThatLosesTheFlagBeforeItsFirstStretchForgetsIt(t *testing.T) {
 
 // A killed process of such a task is no failure.
 func TestAssignmentsInTheGroupNameThePart(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		wantPart := func(when, namespace string, want bool) {
 			t.Helper()
 			if got := s.state.DraftOf(s.state.Head(namespace)).Cell != nil; got != want {

@@ -12,9 +12,9 @@ import (
 	"farm/scheduler/since"
 )
 
-func TestStretchMakesOneVersion(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
+func TestStoreIntervalMakesOneVersion(t *testing.T) {
+	s := newStoreIntervalScene(t)
+	s.do(intervalLoop(9, false))
 	s.runToRound(8)
 	s.wantRounds(record.Running, 1)
 	before := s.state.Namespace("c0").Version
@@ -34,7 +34,7 @@ func TestStretchMakesOneVersion(t *testing.T) {
 }
 
 func TestStoreBetweenTwoSuperstepsCountsOnlyCompleteRounds(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.sendsTo = "outside"
 		s.runToStore()
@@ -47,7 +47,7 @@ func TestStoreBetweenTwoSuperstepsCountsOnlyCompleteRounds(t *testing.T) {
 }
 
 // storeLargeValue lets a member report its draft, with a value in a chunk that nothing else uses.
-func (s *stretchScene) storeLargeValue(member, value string) {
+func (s *storeIntervalScene) storeLargeValue(member, value string) {
 	s.t.Helper()
 	s.do(uploadOf(value))
 	c := s.reportIn(member)
@@ -56,7 +56,7 @@ func (s *stretchScene) storeLargeValue(member, value string) {
 }
 
 func TestReportedDraftKeepsItsChunksUntilTheLastReport(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToStore()
 		s.storeLargeValue("c0", "large")
@@ -76,7 +76,7 @@ func TestReportedDraftKeepsItsChunksUntilTheLastReport(t *testing.T) {
 }
 
 func TestLostStoreFreesItsChunks(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToStore()
 		s.storeLargeValue("c0", "large")
@@ -90,7 +90,7 @@ func TestLostStoreFreesItsChunks(t *testing.T) {
 }
 
 func TestLoopThatIsRemovedDuringAStoreFreesItsChunks(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToStore()
 		s.runIn("c0")
@@ -118,7 +118,7 @@ func TestStoreThatFailsItsChecksIsALoss(t *testing.T) {
 	forEachCase(t, map[string]row{
 		"the namespace is at its limit": {func(c *record.Complete) { c.Delta.Put = slices.Concat(c.Delta.Put, tooMany) }, "the limit is"},
 		"a value cannot be encoded":     {func(c *record.Complete) { asFailure(c) }, "c2 could not be stored: panic: x"},
-	}, func(_ *testing.T, s *stretchScene, x row) {
+	}, func(_ *testing.T, s *storeIntervalScene, x row) {
 		s.beginInRound(9)
 		s.runToStore()
 		s.runIn("c0", "c1")
@@ -131,7 +131,7 @@ func TestStoreThatFailsItsChecksIsALoss(t *testing.T) {
 
 // The user has never submitted that task, so the loop does not wait for its repair.
 func TestCancelledStoreIsALoss(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToStore()
 		id := s.state.Head("c1").ID
@@ -143,7 +143,7 @@ func TestCancelledStoreIsALoss(t *testing.T) {
 
 // That message waits behind the store, and is no part of it.
 func TestMessageThatIsCancelledDuringAStoreFailsTheLoop(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		message := s.state.Head("c0").ID + "/outside"
 		s.sendsTo = "outside"
@@ -154,13 +154,13 @@ func TestMessageThatIsCancelledDuringAStoreFailsTheLoop(t *testing.T) {
 	})
 }
 
-// A stretch cannot wait for a repair, so the loop fails at its stored round.
+// A store interval cannot wait for a repair, so the loop fails at its stored round.
 func TestRefusedTaskOfAStoreIsALoss(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(secureAtOnce)
 		s.do(&record.CreateToken{Grant: record.Grant{Name: "ann", Key: testKey("ann"), Role: record.RoleRun, Namespaces: allNames, Queues: allNames}})
 		token := record.TokenID("ann", testKey("ann"))
-		s.do(record.WithToken(token, stretchedLoop(9, false)))
+		s.do(record.WithToken(token, intervalLoop(9, false)))
 		s.runToRound(9)
 		s.runIn(trio...)
 		s.do(&record.RemoveToken{ID: token})
@@ -184,7 +184,7 @@ func (o *reportedTasks) Reported(t *record.Task, _ *record.Complete) { o.ids = a
 
 // Without this event, the log of attempts would show the store as returned.
 func TestObserverSeesTheReportOfAStore(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToStore()
 		seen := &reportedTasks{}
@@ -198,7 +198,7 @@ func TestObserverSeesTheReportOfAStore(t *testing.T) {
 }
 
 func TestTasksOfAStoreComeInPortions(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.runToStore()
@@ -213,7 +213,7 @@ func TestTasksOfAStoreComeInPortions(t *testing.T) {
 }
 
 func TestLargeStoreIsAppliedInPortions(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToHalfAppliedStore()
 		s.reload()
@@ -228,7 +228,7 @@ func TestLargeStoreIsAppliedInPortions(t *testing.T) {
 }
 
 func TestFurtherCommandOfAnEntryAppliesNoMoreOfAStore(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToHalfAppliedStore()
 		s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
@@ -262,13 +262,13 @@ func TestDamagedRecordOfAStoreIsNotApplied(t *testing.T) {
 }
 
 func TestDecidedStoreCannotBeLost(t *testing.T) {
-	forEachCase(t, map[string]func(*stretchScene){
-		"the worker restarts": (*stretchScene).restartWorker,
-		"a deployment comes":  func(s *stretchScene) { s.deployTo("c*") },
-		"the user removes the loop": func(s *stretchScene) {
+	forEachCase(t, map[string]func(*storeIntervalScene){
+		"the worker restarts": (*storeIntervalScene).restartWorker,
+		"a deployment comes":  func(s *storeIntervalScene) { s.deployTo("c*") },
+		"the user removes the loop": func(s *storeIntervalScene) {
 			s.refused(&record.ChangeStep{ID: "l", Change: record.RemoveStep}, record.Conflict, "still runs")
 		},
-	}, func(_ *testing.T, s *stretchScene, event func(*stretchScene)) {
+	}, func(_ *testing.T, s *storeIntervalScene, event func(*storeIntervalScene)) {
 		s.beginInRound(9)
 		s.runToHalfAppliedStore()
 		event(s)

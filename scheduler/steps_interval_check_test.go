@@ -8,10 +8,10 @@ import (
 	"farm/scheduler/since"
 )
 
-func TestStretchesRefuse(t *testing.T) {
+func TestStoreIntervalsRefuse(t *testing.T) {
 	s := newStepScene(t)
-	s.refused(stretchedLoop(3, false), record.Invalid, "feature level 10")
-	s.do(&record.RaiseLevel{Level: since.StoredStretches})
+	s.refused(intervalLoop(3, false), record.Invalid, "feature level 10")
+	s.do(&record.RaiseLevel{Level: since.StoredIntervals})
 	for text, change := range map[string]func(*record.OpenStep){
 		"needs --rounds":   func(c *record.OpenStep) { c.Rounds, c.Task = 0, nil },
 		"must be positive": func(c *record.OpenStep) { c.StoreEvery = -1 },
@@ -23,14 +23,14 @@ func TestStretchesRefuse(t *testing.T) {
 			c.Task.Options = &record.TaskOptions{Sharing: &record.Sharing{Imports: []record.Import{{Name: "a"}}}}
 		},
 	} {
-		c := stretchedLoop(3, false)
+		c := intervalLoop(3, false)
 		change(c)
 		s.refused(c, record.Invalid, text)
 	}
 }
 
 // wantFailure applies a report, and checks that its task fails for a cause.
-func (s *stretchScene) wantFailure(c *record.Complete, cause string) {
+func (s *storeIntervalScene) wantFailure(c *record.Complete, cause string) {
 	s.t.Helper()
 	s.do(c)
 	if got := s.wantState(c.Task, record.Failed).NewestCause(); !strings.Contains(got, cause) {
@@ -38,10 +38,11 @@ func (s *stretchScene) wantFailure(c *record.Complete, cause string) {
 	}
 }
 
-// inBothKindsOfRounds runs a test in an ordinary round and in a stretch, at the levels at which early effects fail.
-func inBothKindsOfRounds(t *testing.T, test func(s *stretchScene, round uint64)) {
+// inBothKindsOfRounds runs a test in an ordinary round and in a store interval, at the levels at
+// which early effects fail.
+func inBothKindsOfRounds(t *testing.T, test func(s *storeIntervalScene, round uint64)) {
 	for _, round := range []uint64{1, 4} {
-		beforeTheDefault(t, func(_ *testing.T, s *stretchScene) { test(s, round) })
+		beforeTheDefault(t, func(_ *testing.T, s *storeIntervalScene) { test(s, round) })
 	}
 }
 
@@ -63,7 +64,7 @@ func TestEarlyEffectsFailInEachRound(t *testing.T) {
 		"a task of a job": {func(c *record.Complete) { c.Submits[0].Job = "j" }, "cannot add tasks to jobs"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBothKindsOfRounds(t, func(s *stretchScene, round uint64) {
+			inBothKindsOfRounds(t, func(s *storeIntervalScene, round uint64) {
 				s.beginInRound(round)
 				c := s.reportIn("c0")
 				x.change(c)
@@ -74,7 +75,7 @@ func TestEarlyEffectsFailInEachRound(t *testing.T) {
 }
 
 func TestMemberCannotRemoveItsNamespace(t *testing.T) {
-	inBothKindsOfRounds(t, func(s *stretchScene, round uint64) {
+	inBothKindsOfRounds(t, func(s *storeIntervalScene, round uint64) {
 		s.do(s.loopOfMethods(9))
 		s.runToRound(round)
 		c := s.reportIn("c0")
@@ -85,7 +86,7 @@ func TestMemberCannotRemoveItsNamespace(t *testing.T) {
 }
 
 func TestFailureKeepsItsCauseDespiteEarlyEffects(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(4)
 		c := asFailure(s.reportIn("c0"))
 		c.Submits[0].Delay = record.Second
@@ -93,15 +94,15 @@ func TestFailureKeepsItsCauseDespiteEarlyEffects(t *testing.T) {
 	})
 }
 
-func TestEarlyEffectsAreAllowedAfterTheLastStretch(t *testing.T) {
-	beforeTheDefault(t, func(_ *testing.T, s *stretchScene) {
+func TestEarlyEffectsAreAllowedAfterTheLastStoreInterval(t *testing.T) {
+	beforeTheDefault(t, func(_ *testing.T, s *storeIntervalScene) {
 		withChosenID := func() *record.Complete {
 			c := s.reportIn("c0")
 			c.Submits[0].ID = "mine"
 			return c
 		}
 		s.beginInRound(4)
-		s.do(loopOf(9, false)) // the stretch stays open until the end of the round
+		s.do(loopOf(9, false)) // the store interval stays open until the end of the round
 		s.wantFailure(withChosenID(), "cannot choose the IDs")
 		s.do(loopOf(9, true))
 		s.do(withChosenID())
@@ -110,7 +111,7 @@ func TestEarlyEffectsAreAllowedAfterTheLastStretch(t *testing.T) {
 }
 
 func TestEarlyEffectsAreAllowedOutsideTheGroup(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(4)
 		s.sendsTo = "outside"
 		s.runUntil(func(*record.StepInfo) bool { return s.state.Head("outside") != nil })
@@ -124,7 +125,7 @@ func TestEarlyEffectsAreAllowedOutsideTheGroup(t *testing.T) {
 
 // The state would drop these variables in silence.
 func TestVariablesBetweenTwoStoresAreRefused(t *testing.T) {
-	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(4)
 		c := s.reportIn("c0")
 		c.Delta = logDelta("early")

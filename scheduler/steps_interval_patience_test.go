@@ -8,11 +8,12 @@ import (
 	"farm/scheduler/since"
 )
 
-// silence lets the leader wait for the stretch of "l" on a worker, and for some first attempts.
-func (s *stretchScene) silence(worker string, stretch bool, tasks ...string) {
+// silence lets the leader wait for the store interval of "l" on a worker, and for some first
+// attempts.
+func (s *storeIntervalScene) silence(worker string, interval bool, tasks ...string) {
 	s.t.Helper()
 	c := &record.WorkerSilent{WorkerLost: record.WorkerLost{Worker: worker, Incarnation: s.incarnation, Guess: true, Cause: "silence"}}
-	if stretch {
+	if interval {
 		c.Awaited = append(c.Awaited, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: "l"}, Left: 90 * record.Second})
 	}
 	for _, id := range tasks {
@@ -22,14 +23,14 @@ func (s *stretchScene) silence(worker string, stretch bool, tasks ...string) {
 }
 
 // The worker of c0 has no attempt when it falls silent, and its next task is due during the silence.
-func TestStretchWaitsForASilentWorker(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+func TestStoreIntervalWaitsForASilentWorker(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()
 		s.runIn("c0")
 		s.silence("w", true)
 		s.reload()
 		s.runIn("c1", "c2")
-		if s.state.Level < since.AwaitedStretches {
+		if s.state.Level < since.AwaitedStoreIntervals {
 			s.wantRepetition("was lost")
 			return
 		}
@@ -48,8 +49,8 @@ func TestStretchWaitsForASilentWorker(t *testing.T) {
 }
 
 // The worker may have run them, and a second attempt would not fit its draft.
-func TestSilentWorkerKeepsAllAttemptsOfItsStretch(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+func TestSilentWorkerKeepsAllAttemptsOfItsStoreInterval(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.sendsTo = "c0"
 		s.runIn("c0", "c1")
@@ -71,8 +72,8 @@ func TestSilentWorkerKeepsAllAttemptsOfItsStretch(t *testing.T) {
 	})
 }
 
-func TestStretchIsLostWhenItsWaitIsOver(t *testing.T) {
-	onPlannedEnds(t, func(_ *testing.T, s *stretchScene) {
+func TestStoreIntervalIsLostWhenItsWaitIsOver(t *testing.T) {
+	onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.Submit{ID: "long", Kind: record.Run})
 		s.do(s.worker("other"))
@@ -83,16 +84,16 @@ func TestStretchIsLostWhenItsWaitIsOver(t *testing.T) {
 	})
 }
 
-func TestNobodyWaitsForAStretchThatNeedsNoWorker(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+func TestNobodyWaitsForAStoreIntervalThatNeedsNoWorker(t *testing.T) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()
 		s.silence("w", true)
 		w := s.state.Worker("w")
-		if began := s.state.StretchesOn(w); len(began) != 1 || len(s.state.Awaited(w)) != 1 {
+		if began := s.state.StoreIntervalsOn(w); len(began) != 1 || len(s.state.Awaited(w)) != 1 {
 			t.Fatalf("the worker has the stretches %v, and the farm waits for %v", began, s.state.Awaited(w))
 		}
 		s.do(asFailure(s.reportIn("c1")))
-		if began := s.state.StretchesOn(w); len(began)+len(s.state.Awaited(w))+w.Assigned() > 0 {
+		if began := s.state.StoreIntervalsOn(w); len(began)+len(s.state.Awaited(w))+w.Assigned() > 0 {
 			t.Errorf("after a failure, the worker has the stretches %v, and the farm waits for %v", began, s.state.Awaited(w))
 		}
 		s.silence("w", true)

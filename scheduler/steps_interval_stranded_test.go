@@ -6,20 +6,22 @@ import (
 	"farm/scheduler/record"
 )
 
-func TestLastWorkerLeavesInTheFirstRoundOfAStretch(t *testing.T) {
-	returnPart := func(s *stretchScene) {
+func TestLastWorkerLeavesInTheFirstRoundOfAStoreInterval(t *testing.T) {
+	returnPart := func(s *storeIntervalScene) {
 		part := s.state.Head("c1")
 		s.do(&record.Return{Worker: "w", Incarnation: s.incarnation, Attempts: []record.AttemptRef{{Task: part.ID, Number: part.Attempt}}})
 	}
-	runPart := func(s *stretchScene) { s.runIn("c0") }
-	drain := func(s *stretchScene) { s.drain("w") }
-	for name, events := range map[string][]func(*stretchScene){
+	runPart := func(s *storeIntervalScene) { s.runIn("c0") }
+	drain := func(s *storeIntervalScene) { s.drain("w") }
+	for name, events := range map[string][]func(*storeIntervalScene){
 		"the draft comes first": {runPart, drain, returnPart},
 		"the draft comes last":  {drain, returnPart, runPart},
-		"the drain comes last":  {runPart, func(s *stretchScene) { s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(1))}) }, returnPart, drain},
+		"the drain comes last": {runPart, func(s *storeIntervalScene) {
+			s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(1))})
+		}, returnPart, drain},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+			onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 				s.beginInRound(2)
 				for _, event := range events {
 					event(s)
@@ -37,7 +39,7 @@ func TestLastWorkerLeavesInTheFirstRoundOfAStretch(t *testing.T) {
 }
 
 func TestDrainEndsWhenAnotherHolderIsLost(t *testing.T) {
-	onPlannedEnds(t, func(t *testing.T, s *stretchScene) {
+	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()
 		s.drain("w")
 		s.drain("x")

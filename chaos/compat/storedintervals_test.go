@@ -14,19 +14,19 @@ import (
 )
 
 // The folder n1 of the archive of release 0.10 and its backup contain the same farm. Its queues
-// "later", "never" and "parts" are paused, and its node was killed in a stretch of a loop. The
-// archive also has a small farm from a paused restore: the folder paused and its backup, and the
-// folder resumed, whose log ends the pause.
+// "later", "never" and "parts" are paused, and its node was killed in a store interval of a loop.
+// The archive also has a small farm from a paused restore: the folder paused and its backup, and
+// the folder resumed, whose log ends the pause.
 const (
-	storedStretchesFolder = "testdata/stored/0.10-wal.tar.gz"
-	storedStretchesBackup = "testdata/stored/0.10-plain.backup"
+	storedIntervalsFolder = "testdata/stored/0.10-wal.tar.gz"
+	storedIntervalsBackup = "testdata/stored/0.10-plain.backup"
 )
 
 // The current farm opens the data folders of release 0.10, and continues their loops, scripts,
 // steps and jobs.
-func TestStoredStretches(t *testing.T) {
+func TestStoredIntervals(t *testing.T) {
 	tier.Gate(t)
-	farm := unpackWithSecret(t, storedStretchesFolder)
+	farm := unpackWithSecret(t, storedIntervalsFolder)
 	for _, data := range []string{"n1", "paused", "resumed"} {
 		farm.mustRun(t, "verify", data)
 	}
@@ -44,10 +44,10 @@ func TestStoredStretches(t *testing.T) {
 }
 
 // The current farm does the same with the backups of that release.
-func TestStoredStretchesInABackup(t *testing.T) {
+func TestStoredIntervalsInABackup(t *testing.T) {
 	tier.Gate(t)
-	farm := unpackWithSecret(t, storedStretchesFolder) // it has the secret and the backup of the paused farm
-	backup, err := filepath.Abs(storedStretchesBackup)
+	farm := unpackWithSecret(t, storedIntervalsFolder) // it has the secret and the backup of the paused farm
+	backup, err := filepath.Abs(storedIntervalsBackup)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func checkStoredPause(t *testing.T, stopped *dev) {
 func checkStoredLab(t *testing.T, stopped *dev) {
 	t.Run("on the same day", func(t *testing.T) {
 		farm := stopped.startFolder(t, "n1")
-		checkStoredStretches(t, farm)
+		checkStoredIntervals(t, farm)
 		checkStoredJournals(t, farm)
 		checkStoredValuesOfAToken(t, farm)
 		checkRetryOfAForeignLoop(t, farm)
@@ -134,8 +134,8 @@ func hasSeries(id string) step {
 	return shows("values of all rounds", eachRound("%d:%d ", 6), seriesTemplate, id)
 }
 
-// checkStoredStretches checks the loops with --store-every that wait for no paused queue.
-func checkStoredStretches(t *testing.T, farm *dev) {
+// checkStoredIntervals checks the loops with --store-every that wait for no paused queue.
+func checkStoredIntervals(t *testing.T, farm *dev) {
 	checkLoopEnds(t, farm, "killed", "succeeded", 6)
 	checkLoopEnds(t, farm, "stopped", "cancelled", 3)
 	checkLoopEnds(t, farm, "finished", "succeeded", 6)

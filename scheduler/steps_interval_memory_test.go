@@ -10,24 +10,25 @@ import (
 const tooLarge = "worker w lacks memory: too large"
 
 // reportShortage lets the first task of c0 end with a shortage.
-func (s *stretchScene) reportShortage(status record.Status) {
+func (s *storeIntervalScene) reportShortage(status record.Status) {
 	c := s.reportIn("c0")
 	c.Status, c.Shortage = status, "too large"
 	s.state.Step(c)
 	s.reload()
 }
 
-// wantNextStretch runs the loop to its next stretch, and checks the stored rounds before it.
-func (s *stretchScene) wantNextStretch(afterRound, losses uint64) {
+// wantNextStoreInterval runs the loop to its next store interval, and checks the stored rounds
+// before it.
+func (s *storeIntervalScene) wantNextStoreInterval(afterRound, losses uint64) {
 	s.t.Helper()
 	s.runUntil(func(x *record.StepInfo) bool { return x.RunningRound > x.Done+1 && x.StoresBecause == "" })
 	s.wantRounds(record.Running, afterRound)
 	s.wantLosses(losses, "")
 }
 
-func TestShortageStoresTheStretchAndLosesNothing(t *testing.T) {
-	onEachLevel(t, func(t *testing.T, s *stretchScene) {
-		s.do(stretchedLoop(20, false))
+func TestShortageStoresTheIntervalAndLosesNothing(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
+		s.do(intervalLoop(20, false))
 		s.runToRound(4)
 		s.reportShortage(record.Success)
 		if got := s.loop().StoresBecause; got != "" {
@@ -41,29 +42,29 @@ func TestShortageStoresTheStretchAndLosesNothing(t *testing.T) {
 		if got := s.loop().StoresBecause; got != reason {
 			t.Errorf("the loop stores because %q, want %q", got, reason)
 		}
-		s.wantNextStretch(done, 0)
+		s.wantNextStoreInterval(done, 0)
 		s.wantSuccess()
 	})
 }
 
 func TestRoundsStayOrdinaryWhileTheShortageLasts(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.HeededShortages)
-	s.do(stretchedLoop(30, false))
+	s := newStoreIntervalSceneOfLevel(t, since.HeededShortages)
+	s.do(intervalLoop(30, false))
 	for round := uint64(1); round <= 15; round++ {
 		s.runToRound(round)
 		s.wantRounds(record.Running, round-1)
 		s.reportShortage(record.Success)
 	}
-	s.wantNextStretch(14+record.RoundsAfterShortage, 0)
+	s.wantNextStoreInterval(14+record.RoundsAfterShortage, 0)
 }
 
 func TestLossesForMemoryBecomeRarer(t *testing.T) {
-	s := newStretchSceneOfLevel(t, since.HeededShortages)
-	s.do(stretchedLoop(40, false))
+	s := newStoreIntervalSceneOfLevel(t, since.HeededShortages)
+	s.do(intervalLoop(40, false))
 	s.runToRound(3)
 	s.reportShortage(record.DraftLost)
-	s.wantNextStretch(1+record.RoundsAfterShortage, 1)
+	s.wantNextStoreInterval(1+record.RoundsAfterShortage, 1)
 	s.reportShortage(record.DraftLost)
-	s.wantNextStretch(1+3*record.RoundsAfterShortage, 2)
+	s.wantNextStoreInterval(1+3*record.RoundsAfterShortage, 2)
 	s.wantSuccess()
 }

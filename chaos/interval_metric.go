@@ -19,7 +19,7 @@ var fastPathSeries = sync.OnceValue(func() *regexp.Regexp {
 
 // awaitFastPath waits until a further round has run in the memory of the leader. Without this
 // check, the scenarios would also pass if all rounds were tasks.
-func (s *stretchRun) awaitFastPath(ctx context.Context) error {
+func (s *storeIntervalRun) awaitFastPath(ctx context.Context) error {
 	last := map[*node]float64{} // the count falls when a node restarts
 	return s.await(ctx, "runs rounds in the memory of the leader", func(*tasks.Loop) bool {
 		for _, n := range s.x.cluster.running() {

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// stretchSource is the program of the scenario "stretches". Its gap is blockWidth.
+// storeIntervalSource is the program of the scenario "stretches". Its gap is blockWidth.
 //
 // Each round advances the stencil of stencilAlone, and moves a random amount to a random member. The
 // stencil would give the right result even if a store mixed two attempts of a round, but the
 // balances would then lose their sum of zero. The ballast is large enough to travel in chunks.
 //
 // A task that sees a wrong state counts a flaw. After a panic, a retry would hide that state.
-const stretchSource = `import ("farm"; "math/rand")
+const storeIntervalSource = `import ("farm"; "math/rand")
 
 const width, stride = %d, 4096
 
@@ -79,13 +79,15 @@ func (p *Part) Receive(amount, round int) {
 }
 `
 
-// stretchPackage returns stretchSource as the file of a package.
-func stretchPackage() string { return "package part\n\n" + fmt.Sprintf(stretchSource, blockWidth) }
+// storeIntervalPackage returns storeIntervalSource as the file of a package.
+func storeIntervalPackage() string {
+	return "package part\n\n" + fmt.Sprintf(storeIntervalSource, blockWidth)
+}
 
-// stretchCell returns stretchSource as a cell, with variables and functions in place of the fields
-// and methods.
-func stretchCell() string {
-	cell := fmt.Sprintf(stretchSource, blockWidth)
+// storeIntervalCell returns storeIntervalSource as a cell, with variables and functions in place of
+// the fields and methods.
+func storeIntervalCell() string {
+	cell := fmt.Sprintf(storeIntervalSource, blockWidth)
 	cell = regexp.MustCompile(`(?s)type Part struct \{(.*?)\}`).ReplaceAllString(cell, "var ($1)")
 	cell = regexp.MustCompile(`farm\.To\((.*)\)\.Send\(\(\*Part\)\.(\w+)`).ReplaceAllString(cell, `farm.Send($1, "$2"`)
 	return strings.NewReplacer("(p *Part) ", "", "p.", "").Replace(cell)

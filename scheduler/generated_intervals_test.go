@@ -12,7 +12,7 @@ import (
 	. "farm/scheduler/record"
 )
 
-var stretchSubject = subject{
+var storeIntervalSubject = subject{
 	name: "stretches",
 	features: []string{"loop", "run rounds", "stop a loop", "submit", "message", "resumption", "prepared namespaces", "failure",
 		"lost draft", "outdated draft", "shortage of a worker", "lose a worker", "awaited stretch", "leave after the store", "small portions",
@@ -32,7 +32,8 @@ const (
 	repeatedFailure  faultKind = "a round that has failed runs again without a repair"
 )
 
-// runRounds lets the tasks of loops succeed for a while, so that other actions meet open stretches.
+// runRounds lets the tasks of loops succeed for a while, so that other actions meet open store
+// intervals.
 func (h *history) runRounds() (reported bool) {
 	if h.happens("model loop", 4) {
 		h.meetModelLoop()
@@ -66,7 +67,7 @@ func (h *history) runRounds() (reported bool) {
 	return reported
 }
 
-func (a *attempt) hasDraft() bool { return a.Stretch != 0 }
+func (a *attempt) hasDraft() bool { return a.StoreInterval != 0 }
 
 // losesDraft can spoil the draft of an attempt. The farm refuses such a report, so this is no setback.
 func (a *attempt) losesDraft() bool {
@@ -82,7 +83,7 @@ func (a *attempt) losesDraft() bool {
 	return true
 }
 
-// lacksMemory can add a shortage to the report of a task whose loop has stretches.
+// lacksMemory can add a shortage to the report of a task whose loop has store intervals.
 func (a *attempt) lacksMemory() {
 	if a.drafts[attemptOf(a.task)].Cell != nil && a.happens("shortage of a worker", 40) {
 		a.Shortage = "too large"
@@ -96,12 +97,13 @@ func (a *attempt) markUndraftable() {
 	}
 }
 
-// storeMark names the variable that each member sets in the store of a stretch.
-func storeMark(stretch uint64) string { return fmt.Sprint(storeMarkPrefix, stretch) }
+// storeMark names the variable that each member sets in the store of an interval.
+func storeMark(interval uint64) string { return fmt.Sprint(storeMarkPrefix, interval) }
 
 const storeMarkPrefix = "v/stretch"
 
-// stableKey removes the number of the stretch from a storeMark, because it depends on all earlier tasks and turns.
+// stableKey removes the number of the store interval from a storeMark, because it depends on all
+// earlier tasks and turns.
 func stableKey(key string) string {
 	if strings.HasPrefix(key, storeMarkPrefix) {
 		return storeMarkPrefix
@@ -113,7 +115,7 @@ func stableKey(key string) string {
 func (a *attempt) runNoCode() {
 	c := a.Complete
 	*c = Complete{Task: c.Task, Attempt: c.Attempt, Status: c.Status, Worker: c.Worker, Incarnation: c.Incarnation,
-		Epoch: c.Epoch, BaseVersion: c.BaseVersion, Stretch: c.Stretch, Draft: c.Draft}
+		Epoch: c.Epoch, BaseVersion: c.BaseVersion, StoreInterval: c.StoreInterval, Draft: c.Draft}
 }
 
 // keepDraft removes the changes from a report, because the worker keeps them as a draft.
@@ -123,21 +125,22 @@ func (a *attempt) keepDraft() {
 		delta := a.Delta
 		a.runNoCode()
 		a.Delta = delta
-		a.Delta.Put = append(a.Delta.Put, Item{Key: storeMark(d.Stretch), Value: []byte{1}})
+		a.Delta.Put = append(a.Delta.Put, Item{Key: storeMark(d.StoreInterval), Value: []byte{1}})
 		a.Delta.Sort()
 	case d.OpensFastPath != 0:
 		a.runNoCode()
-	case d.Stretch != 0:
+	case d.StoreInterval != 0:
 		a.Delta = Delta{}
 	}
 }
 
-// stretchWatch follows each stretch from its first assignment to its store or its loss.
-type stretchWatch struct {
-	open []*watchedStretch
+// storeIntervalWatch follows each store interval from its first assignment to its store or its
+// loss.
+type storeIntervalWatch struct {
+	open []*watchedStoreInterval
 	done map[string]storedRounds // by loop
 
-	stored, lost int // ended stretches
+	stored, lost int // ended store intervals
 	effects      int // timers and replies that have waited for a store
 }
 
@@ -146,7 +149,7 @@ type storedRounds struct {
 	count uint64
 }
 
-type watchedStretch struct {
+type watchedStoreInterval struct {
 	number  uint64
 	loop    string
 	group   []string
@@ -165,9 +168,11 @@ type memberDraft struct {
 	isRemoved    bool // by one of its methods, with effect from the store
 }
 
-func newStretchWatch() *stretchWatch { return &stretchWatch{done: map[string]storedRounds{}} }
+func newStoreIntervalWatch() *storeIntervalWatch {
+	return &storeIntervalWatch{done: map[string]storedRounds{}}
+}
 
-func (w *stretchWatch) follow(h *history, e *event) {
+func (w *storeIntervalWatch) follow(h *history, e *event) {
 	for _, x := range e.effects {
 		switch x.Kind {
 		case TaskEnded:
@@ -181,7 +186,7 @@ func (w *stretchWatch) follow(h *history, e *event) {
 	for _, k := range w.open {
 		w.checkEffects(h, k, e)
 	}
-	w.open = slices.DeleteFunc(w.open, func(k *watchedStretch) bool {
+	w.open = slices.DeleteFunc(w.open, func(k *watchedStoreInterval) bool {
 		switch {
 		case !k.hasEnded(h):
 			return false
@@ -205,11 +210,11 @@ func (w *stretchWatch) follow(h *history, e *event) {
 	}
 }
 
-// isOfWatchedStretch reports whether a draft belongs to a stretch that has begun since the promises hold.
-// The number of a stretch is the Order at its beginning.
-func (h *history) isOfWatchedStretch(d Draft) bool { return d.Stretch > h.orderAtUpgrade }
+// isOfWatchedStoreInterval reports whether a draft belongs to a store interval that has begun since
+// the promises hold. The number of an interval is the Order at its beginning.
+func (h *history) isOfWatchedStoreInterval(d Draft) bool { return d.StoreInterval > h.orderAtUpgrade }
 
-func (w *stretchWatch) find(number uint64) *watchedStretch {
+func (w *storeIntervalWatch) find(number uint64) *watchedStoreInterval {
 	for _, k := range w.open {
 		if k.number == number {
 			return k
@@ -218,29 +223,29 @@ func (w *stretchWatch) find(number uint64) *watchedStretch {
 	return nil
 }
 
-func (w *stretchWatch) followAssignment(h *history, t *Task) {
+func (w *storeIntervalWatch) followAssignment(h *history, t *Task) {
 	d := h.drafts[attemptOf(t)]
 	_, _, group := h.s.RoundOf(t)
 	for _, k := range w.open {
 		isOwn := strings.HasPrefix(t.ID, k.loop+"/") && len(group) > 0 // a timer belongs to no round
 		concernsTask := isOwn || slices.Contains(k.group, t.Namespace)
-		if k.number != d.Stretch && !k.isDecided() && concernsTask {
+		if k.number != d.StoreInterval && !k.isDecided() && concernsTask {
 			h.fail(passedDraft, "%s starts in %q during stretch %d", t.ID, t.Namespace, k.number)
 		}
 	}
 	if x := h.s.StepInfo(StepOf(t), nil); x != nil && x.CatchesUp && x.RunningRound >= x.FailedRound {
 		h.fail(repeatedFailure, "%s starts, and the loop is %+v", t.ID, x)
 	}
-	if !h.isOfWatchedStretch(d) {
+	if !h.isOfWatchedStoreInterval(d) {
 		return
 	}
-	k := w.find(d.Stretch)
+	k := w.find(d.StoreInterval)
 	if k == nil {
 		loop, _, _ := strings.Cut(t.ID, "/")
 		if reason := h.s.StepInfo(loop, nil).StoresBecause; strings.Contains(reason, "lacks memory") {
-			h.fail(unheededShortage, "stretch %d begins, but %s", d.Stretch, reason)
+			h.fail(unheededShortage, "stretch %d begins, but %s", d.StoreInterval, reason)
 		}
-		k = &watchedStretch{number: d.Stretch, loop: loop, group: group, members: map[string]*memberDraft{}}
+		k = &watchedStoreInterval{number: d.StoreInterval, loop: loop, group: group, members: map[string]*memberDraft{}}
 		for _, name := range group {
 			k.members[name] = &memberDraft{version: versionOf(h, name)}
 		}
@@ -258,13 +263,13 @@ func versionOf(h *history, name string) uint64 {
 	return 0
 }
 
-func (w *stretchWatch) followEnd(h *history, t *Task, c Command) {
+func (w *storeIntervalWatch) followEnd(h *history, t *Task, c Command) {
 	d := h.drafts[attemptOf(t)]
 	report, isReport := c.(*Complete)
-	if t.State != Succeeded || !h.isOfWatchedStretch(d) || !isReport || report.Task != t.ID {
+	if t.State != Succeeded || !h.isOfWatchedStoreInterval(d) || !isReport || report.Task != t.ID {
 		return
 	}
-	k := w.find(d.Stretch)
+	k := w.find(d.StoreInterval)
 	if k == nil {
 		h.fail(wrongDraft, "%s succeeds after the end of its stretch", t.ID)
 		return
@@ -284,9 +289,10 @@ func (w *stretchWatch) followEnd(h *history, t *Task, c Command) {
 	k.withheld = append(k.withheld, report.Replies...)
 }
 
-// isLostWith reports whether the farm has dropped the stretch, given that it has taken a namespace from
-// its worker. The last report of a store can drop it too, if its effects have become impossible.
-func (k *watchedStretch) isLostWith(h *history, namespace string) bool {
+// isLostWith reports whether the farm has dropped the store interval, given that it has taken a
+// namespace from its worker. The last report of a store can drop it too, if its effects have become
+// impossible.
+func (k *watchedStoreInterval) isLostWith(h *history, namespace string) bool {
 	if !slices.Contains(k.group, namespace) {
 		return false
 	}
@@ -298,8 +304,9 @@ func (k *watchedStretch) isLostWith(h *history, namespace string) bool {
 	return !k.isDecided() || isDropped
 }
 
-// checkEffects checks that the timers and replies of a stretch begin with the decision of its store.
-func (w *stretchWatch) checkEffects(h *history, k *watchedStretch, e *event) {
+// checkEffects checks that the timers and replies of a store interval begin with the decision of
+// its store.
+func (w *storeIntervalWatch) checkEffects(h *history, k *watchedStoreInterval, e *event) {
 	isStored := k.isDecided() && !k.isLost
 	k.withheld = slices.DeleteFunc(k.withheld, func(id string) bool {
 		hasEnded := func(x Effect) bool { return x.Kind == TaskEnded && x.Task.ID == id }
@@ -316,12 +323,13 @@ func (w *stretchWatch) checkEffects(h *history, k *watchedStretch, e *event) {
 	})
 }
 
-func (k *watchedStretch) isDecided() bool {
+func (k *watchedStoreInterval) isDecided() bool {
 	return !slices.ContainsFunc(k.group, func(name string) bool { return !k.members[name].isReported })
 }
 
-// hasEnded checks the members of a stretch, and reports whether the stretch is stored or lost.
-func (k *watchedStretch) hasEnded(h *history) bool {
+// hasEnded checks the members of a store interval, and reports whether the interval is stored or
+// lost.
+func (k *watchedStoreInterval) hasEnded(h *history) bool {
 	for _, name := range k.group {
 		mark, _ := h.s.Item(name, storeMark(k.number))
 		if mark != nil && !k.isDecided() {
@@ -350,18 +358,18 @@ func (k *watchedStretch) hasEnded(h *history) bool {
 	return true
 }
 
-// Timers, requests, chosen IDs and removals meet stretches, their stores and their losses.
-func TestGeneratedEffectsOfStretches(t *testing.T) {
+// Timers, requests, chosen IDs and removals meet store intervals, their stores and their losses.
+func TestGeneratedEffectsOfStoreIntervals(t *testing.T) {
 	about := &subject{name: "effects of stretches", without: []string{"model loop"},
 		features: []string{"loop", defaultStoreEvery, fastPaths, "lost draft", "lose a worker", "failure", "resumption", "subtasks", "object removes itself"},
 		frequent: []string{"run rounds", "objects", "effect in a round", "request", "named timer", "subtask with an ID"}}
-	if playStretches(t, about, seeds.Range(20, 300)).effects == 0 && HasUsualSeed() {
+	if playStoreIntervals(t, about, seeds.Range(20, 300)).effects == 0 && HasUsualSeed() {
 		t.Error("no store has had a timer or a reply")
 	}
 }
 
-// playStretches plays some histories, and returns the sums of their counts.
-func playStretches(t *testing.T, about *subject, some iter.Seq[uint64]) (sum stretchWatch) {
+// playStoreIntervals plays some histories, and returns the sums of their counts.
+func playStoreIntervals(t *testing.T, about *subject, some iter.Seq[uint64]) (sum storeIntervalWatch) {
 	t.Helper()
 	for seed := range some {
 		p := newPlanAbout(about, seed)
@@ -370,7 +378,7 @@ func playStretches(t *testing.T, about *subject, some iter.Seq[uint64]) (sum str
 			t.Fatal(p.explain(h.faults[0].kind))
 		}
 		for _, x := range h.promises {
-			if w, ok := x.(*stretchWatch); ok {
+			if w, ok := x.(*storeIntervalWatch); ok {
 				sum.stored, sum.lost, sum.effects = sum.stored+w.stored, sum.lost+w.lost, sum.effects+w.effects
 			}
 		}
@@ -379,9 +387,9 @@ func playStretches(t *testing.T, about *subject, some iter.Seq[uint64]) (sum str
 	return sum
 }
 
-// A stretch needs a loop that has survived a round, so few of the other histories have one.
-func TestGeneratedStretches(t *testing.T) {
-	sum := playStretches(t, &stretchSubject, seeds.Range(40, 300))
+// A store interval needs a loop that has survived a round, so few of the other histories have one.
+func TestGeneratedStoreIntervals(t *testing.T) {
+	sum := playStoreIntervals(t, &storeIntervalSubject, seeds.Range(40, 300))
 	if HasUsualSeed() && (sum.stored == 0 || sum.lost == 0) {
 		t.Error("the histories lack stores or losses")
 	}
