@@ -30,7 +30,7 @@ func (s *State) Advance(now int64) {
 	} else {
 		s.applyDue(previous)
 	}
-	s.footholds.ReviewDue(s.moment())
+	s.slotReservations.ReviewDue(s.moment())
 	s.assignReady()
 	s.blobs.Chunks.RemoveOrphans()
 	s.memory.RecountChanged(s.rec, s.Level)
@@ -120,7 +120,7 @@ func (s *State) NextDeadline() (at int64) {
 		next(spares[0].Until)
 	}
 	s.steps.EachDeadline(next)
-	s.footholds.EachDeadline(next)
+	s.slotReservations.EachDeadline(next)
 	if due := s.steps.Journals.NextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
@@ -275,7 +275,7 @@ func (s *State) Step(c record.Command) record.Result {
 		row.reviewPlaces(s, c)
 		s.holders.FollowObstacles(c, s.moment())
 		s.cutter.FollowCommand(c, s.moment())
-		s.footholds.FollowCommand(c, s.moment())
+		s.slotReservations.FollowCommand(c, s.moment())
 	}
 	s.assignReady()
 	s.blobs.Chunks.RemoveOrphans()

@@ -80,15 +80,15 @@ func (s *State) assignCandidates() (barred bool) {
 		n := s.namespaces.Get(t.Home())
 		prefer := placement.Preference{Holder: s.workers.Holder(n), Alone: t.Suspect(s.Level), Unwanted: t.Setbacks().Workers()}
 		prefer.Until = max(t.NeededUntil(s.Clock), s.steps.RoundUntil(t, s.Clock))
-		s.footholds.Guide(t, n, &prefer)
+		s.slotReservations.Guide(t, n, &prefer)
 		switch w := s.namespaces.PreferHolder(n, t, s.placement.Take(next, prefer), prefer, s.Level); {
 		case w == nil:
-			s.footholds.SkipCrowd(t)
-		case s.mustHold(t), s.footholds.KeepsLimitFrom(t):
+			s.slotReservations.SkipCrowd(t)
+		case s.mustHold(t), s.slotReservations.KeepsLimitFrom(t):
 			s.skip(t)
 		case s.steps.HasDraft(t):
 			barred = !s.placeOnDraft(n, t) || barred
-			s.footholds.FollowAssignment(t)
+			s.slotReservations.FollowAssignment(t)
 		case s.steps.MisplacesDraft(t, w.Owner.(*record.Worker)):
 			s.steps.AbandonStoreInterval(s.steps.Of(t), s.Clock)
 			s.skip(t)
@@ -113,7 +113,7 @@ func (s *State) assignCandidates() (barred bool) {
 			s.returnToLines(t)
 		case n != nil:
 			s.placeNamespace(n, w.Owner.(*record.Worker))
-			s.footholds.FollowAssignment(t)
+			s.slotReservations.FollowAssignment(t)
 		default:
 			s.assign(t, w.Owner.(*record.Worker), false)
 		}

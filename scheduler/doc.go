@@ -29,36 +29,36 @@
 //
 // Smaller parts keep one list or count each. Those with records load and write them.
 //
-//	tasks           the tasks by their ID
-//	live            the tasks that are not final, by submission
-//	delayed         the tasks that wait for their time
-//	deadlines       the tasks that have a deadline
-//	dependencies    the tasks that wait for others
-//	blocked         the tasks that wait for a change of a namespace
-//	latecomers      the tasks that wait behind withheld messages, or for the store of an interval
-//	messages        the waiting messages and timers of methods, by namespace
-//	otherTimers     the other delayed tasks, and the messages of cells to their own namespace
-//	pulled          the tasks that a waiting call takes out of a backlog
-//	secondAttempts  the number of tasks with two attempts
-//	uniqueKeys      the owners of unique keys
-//	checkpoints     the progress that attempts have saved for later ones
-//	jobs            the jobs by their ID
-//	Pipelines       the links between the jobs of pipelines
-//	unfinished      the tasks that a retry of their job must handle
-//	unfolded        the finished tasks whose results wait for an ordered fold
-//	removals        the removed jobs of which tasks may remain
-//	steps           the steps and loops, with their store intervals and journals
-//	holders         the workers with drafts, and the tasks that are bound to those that drain
-//	footholds       the slots that running loops keep
-//	cutter          the rounds that stopping loops give up
-//	gate            the rules for other work in the groups of running loops
-//	workers         the workers with their tasks
-//	health          the failures of each work on each worker
-//	queues          the settings and limits of queues
-//	schedules       the schedules and their next times
-//	deployments     the programs that patterns of namespaces run
-//	memory          the memory of the live tasks and open jobs, its backlogs and its limit
-//	placement       the tasks that can start, and the capacity of the workers
+//	tasks             the tasks by their ID
+//	live              the tasks that are not final, by submission
+//	delayed           the tasks that wait for their time
+//	deadlines         the tasks that have a deadline
+//	dependencies      the tasks that wait for others
+//	blocked           the tasks that wait for a change of a namespace
+//	latecomers        the tasks that wait behind withheld messages, or for the store of an interval
+//	messages          the waiting messages and timers of methods, by namespace
+//	otherTimers       the other delayed tasks, and the messages of cells to their own namespace
+//	pulled            the tasks that a waiting call takes out of a backlog
+//	secondAttempts    the number of tasks with two attempts
+//	uniqueKeys        the owners of unique keys
+//	checkpoints       the progress that attempts have saved for later ones
+//	jobs              the jobs by their ID
+//	Pipelines         the links between the jobs of pipelines
+//	unfinished        the tasks that a retry of their job must handle
+//	unfolded          the finished tasks whose results wait for an ordered fold
+//	removals          the removed jobs of which tasks may remain
+//	steps             the steps and loops, with their store intervals and journals
+//	holders           the workers with drafts, and the tasks that are bound to those that drain
+//	slotReservations  the slots that running loops keep
+//	cutter            the rounds that stopping loops give up
+//	gate              the rules for other work in the groups of running loops
+//	workers           the workers with their tasks
+//	health            the failures of each work on each worker
+//	queues            the settings and limits of queues
+//	schedules         the schedules and their next times
+//	deployments       the programs that patterns of namespaces run
+//	memory            the memory of the live tasks and open jobs, its backlogs and its limit
+//	placement         the tasks that can start, and the capacity of the workers
 //
 // Package internal/placement chooses the next task and its worker. workers and queues pass their
 // changes to it. State tells it which tasks can start, and assigns them (assign.go).

@@ -67,12 +67,12 @@ func CheckInvariants(s *State) error {
 	return s.CheckRecords(neverStop)
 }
 
-// checkSeats compares the slots that the placement keeps with the footholds of the loops.
+// checkSeats compares the slots that the placement keeps with the slot reservations of the loops.
 func checkSeats(s *State) error {
 	for _, w := range s.workers.List {
 		var seated []placement.Loop
 		for _, x := range s.steps.Loops {
-			if x.Foothold.SeatOn(w.ID).Slots > 0 {
+			if x.SlotReservation.SeatOn(w.ID).Slots > 0 {
 				seated = append(seated, x.AsTenant())
 			}
 		}
@@ -86,7 +86,7 @@ func checkSeats(s *State) error {
 // KeptSlots returns the number of slots that a loop keeps from lower priorities.
 func KeptSlots(s *State, loop string) (slots int) {
 	if x := s.steps.Open[loop]; x != nil {
-		for _, k := range x.Foothold.Seats {
+		for _, k := range x.SlotReservation.Seats {
 			slots += k.Slots
 		}
 	}
@@ -103,7 +103,7 @@ func HoldsAnchors(s *State, loop string) bool {
 // WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
 func WaitsForItsHolder(s *State, t *record.Task) bool {
 	x := s.steps.StoreIntervalOf(t)
-	isLaidOut := x != nil && x.Foothold.SeatOn(t.Worker).Usable > 0 && t.Attempt <= namespaces.MaxStays
+	isLaidOut := x != nil && x.SlotReservation.SeatOn(t.Worker).Usable > 0 && t.Attempt <= namespaces.MaxStays
 	return s.DraftOf(t).Count > 0 || isLaidOut
 }
 

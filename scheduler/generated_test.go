@@ -28,7 +28,7 @@ import (
 //	options                    what a submission can ask for
 //	workers, reports           what workers and the code on them do
 //	ledger, messages,          the promises that hold at all times
-//	placement, footholds
+//	placement, slot reservations
 //	turns                      the promise that nobody starves
 //	ending                     the promise that all work finishes, or is a problem
 //	levels, view, intended     the comparison of the open level with that of the last release

@@ -122,9 +122,9 @@ func (s *State) advanceLoop(x *loops.Step) {
 		if !continues {
 			return
 		}
-		seats := s.footholds.PrepareStoreInterval(x, s.moment())
+		seats := s.slotReservations.PrepareStoreInterval(x, s.moment())
 		s.beginStoreInterval(x)
-		s.footholds.LayOut(seats, s.moment())
+		s.slotReservations.LayOut(seats, s.moment())
 		x.BeginRound(s.moment())
 		s.considerFastPath(x)
 	}

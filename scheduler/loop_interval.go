@@ -103,7 +103,7 @@ func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
 			return record.ByDrainingWorker
 		}
 	}
-	return x.Foothold.Wish(s.Clock)
+	return x.SlotReservation.Wish(s.Clock)
 }
 
 // endDraftedRound follows a complete round of a store interval with the next one, or with the

@@ -353,7 +353,7 @@ func (r *rivals) describeKept(t *record.Task) string {
 		return ""
 	}
 	for _, server := range r.state.placement.Servers(&t.Placing) {
-		x := r.state.footholds.LoopInTheWay(server.Owner.(*record.Worker), t)
+		x := r.state.slotReservations.LoopInTheWay(server.Owner.(*record.Worker), t)
 		if x == nil {
 			continue
 		}
@@ -362,7 +362,7 @@ func (r *rivals) describeKept(t *record.Task) string {
 			name = "another loop"
 		}
 		switch {
-		case x.Foothold.Priority > t.Priority:
+		case x.SlotReservation.Priority > t.Priority:
 			return "; " + name + " has a higher priority, and keeps its slots between rounds"
 		case server.HasFreeSlot():
 			return "; " + name + " keeps the free slots for its next round"

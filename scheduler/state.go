@@ -71,19 +71,19 @@ type State struct {
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
-	steps       loops.Store
-	holders     loops.DraftHolders
-	footholds   loops.Footholds
-	cutter      loops.RoundCutter
-	latecomers  loops.Latecomers
-	gate        loops.GroupGate
-	workers     workers.List
-	health      workers.Health
-	queues      active.QueueList
-	schedules   active.ScheduleList
-	deployments active.DeploymentList
-	uniqueKeys  active.UniqueKeys
-	checkpoints blobs.CheckpointList
+	steps            loops.Store
+	holders          loops.DraftHolders
+	slotReservations loops.SlotReservations
+	cutter           loops.RoundCutter
+	latecomers       loops.Latecomers
+	gate             loops.GroupGate
+	workers          workers.List
+	health           workers.Health
+	queues           active.QueueList
+	schedules        active.ScheduleList
+	deployments      active.DeploymentList
+	uniqueKeys       active.UniqueKeys
+	checkpoints      blobs.CheckpointList
 
 	fullBackoffs bool // see KeepFullBackoffs
 
@@ -210,7 +210,7 @@ func (s *State) loadLive(live []*record.Task) error {
 	}
 	s.loadCandidates(live)
 	s.loadTurns()
-	s.footholds.Loaded()
+	s.slotReservations.Loaded()
 	s.namespaces.CountLines()
 	s.namespaces.AdaptLarge(s.Level)
 	s.placement.Loaded()
@@ -270,7 +270,7 @@ func emptyState(rec record.Records) *State {
 	s.steps.Steered = map[string]*loops.Step{}
 	s.gate = loops.GroupGate{Steps: &s.steps, Namespaces: &s.namespaces, Latecomers: &s.latecomers, Blocked: &s.blocked, Live: &s.live}
 	s.holders = loops.DraftHolders{Steps: &s.steps, Workers: &s.workers, Namespaces: &s.namespaces, Tasks: s.tasks, Full: &s.full}
-	s.footholds = loops.Footholds{DraftHolders: &s.holders, Placement: p, Tokens: &s.access.Tokens, Health: &s.health,
+	s.slotReservations = loops.SlotReservations{DraftHolders: &s.holders, Placement: p, Tokens: &s.access.Tokens, Health: &s.health,
 		Deployments: &s.deployments, Counters: &s.Counters}
 	s.cutter = loops.RoundCutter{DraftHolders: &s.holders, Live: &s.live, Checkpoints: &s.checkpoints, Counters: &s.Counters}
 	s.ledgers = receipts.Book{Store: ledger.NewStore(rec), Rec: rec, Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,

@@ -46,7 +46,7 @@ func (s *State) advanceStep(x *loops.Step) {
 	switch {
 	case x.StoreInterval.Phase == record.Discarding:
 	case x.Ending:
-		s.footholds.ReleaseIfHalted(x, s.moment()) // afterwards a removed loop would look like a running one
+		s.slotReservations.ReleaseIfHalted(x, s.moment()) // afterwards a removed loop would look like a running one
 		s.endTasksOf(x)
 	case x.Undone:
 	case x.IsLoop():
@@ -61,7 +61,7 @@ func (s *State) advanceStep(x *loops.Step) {
 	}
 	x.Gates, x.Stalled = nil, nil
 	s.gate.Review(x, s.mayDo(record.Stepping), s.moment())
-	s.footholds.ReleaseIfHalted(x, s.moment())
+	s.slotReservations.ReleaseIfHalted(x, s.moment())
 	switch {
 	case s.steps.Open[x.ID] != x: // it was removed
 	case x.IsOver(s.Clock):

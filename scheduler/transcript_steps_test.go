@@ -53,7 +53,7 @@ func (p *player) showRounds() []string {
 }
 
 func (p *player) showSeats() (out []string) {
-	for _, k := range p.s.steps.Open[p.f.words[1]].Foothold.Seats {
+	for _, k := range p.s.steps.Open[p.f.words[1]].SlotReservation.Seats {
 		out = append(out, fmt.Sprintf("%s: %d slots against a lower priority, %d against its own", k.Worker, k.Slots, k.Share))
 	}
 	if out == nil {

@@ -44,7 +44,7 @@ type Division struct {
 }
 
 // probeOf returns a task that asks for the same workers as the first part of a loop.
-func (f *Footholds) probeOf(x *Step) *record.Task {
+func (f *SlotReservations) probeOf(x *Step) *record.Task {
 	part := x.Task.In(x.ID, x.Group[0])
 	o := part.Options.Clone()
 	o.Needs, o.Deployment = x.WithLevel(o.Needs), f.Deployments.DeploymentFor(part)
@@ -57,7 +57,7 @@ func (f *Footholds) probeOf(x *Step) *record.Task {
 }
 
 // survey finds the sites of a loop.
-func (f *Footholds) survey(x *Step, at record.Moment) *Division {
+func (f *SlotReservations) survey(x *Step, at record.Moment) *Division {
 	probe, s := f.probeOf(x), f.settingsOf(x)
 	d := &Division{loop: x, level: at.Level, each: probe.Requirement().Amounts}
 	inQueue, inKey := s.Limits.Concurrency, s.KeyLimits.Concurrency
@@ -71,7 +71,7 @@ func (f *Footholds) survey(x *Step, at record.Moment) *Division {
 	for _, w := range f.Workers.List {
 		if w.Silent() { // the farm can wait for it for hours, so its tasks do not count as running
 			d.cutOff = d.cutOff || drafts[w] > 0
-			if before := x.Foothold.SeatOn(w.ID); x.HoldsAnchors(at.Level) && drafts[w] > 0 && before.Slots > 0 {
+			if before := x.SlotReservation.SeatOn(w.ID); x.HoldsAnchors(at.Level) && drafts[w] > 0 && before.Slots > 0 {
 				d.silent = append(d.silent, before)
 			}
 			continue
@@ -82,7 +82,7 @@ func (f *Footholds) survey(x *Step, at record.Moment) *Division {
 			d.runs = d.runs || f.startsTaskOf(x, w)
 			continue
 		}
-		site := &site{on: w, before: x.Foothold.SeatOn(w.ID), members: members[w], drafts: drafts[w], suitsAll: suitsAll, ceiling: math.MaxInt}
+		site := &site{on: w, before: x.SlotReservation.SeatOn(w.ID), members: members[w], drafts: drafts[w], suitsAll: suitsAll, ceiling: math.MaxInt}
 		site.Room = w.Place.RoomFor(x.AsTenant(), x.Task.Priority, d.each)
 		if !suitsAll {
 			site.Open = min(site.Open, site.members)
@@ -98,7 +98,7 @@ func (f *Footholds) survey(x *Step, at record.Moment) *Division {
 }
 
 // startsTaskOf reports whether a worker has a task of a loop that follows no other task in its namespace.
-func (f *Footholds) startsTaskOf(x *Step, w *record.Worker) bool {
+func (f *SlotReservations) startsTaskOf(x *Step, w *record.Worker) bool {
 	isFirst := func(t *record.Task) bool {
 		if t.Tenant() != x.AsTenant() || t.InAdvance() {
 			return false
@@ -109,7 +109,7 @@ func (f *Footholds) startsTaskOf(x *Step, w *record.Worker) bool {
 }
 
 // countMembers returns the numbers of a loop's members by their holders, and of those among them that have begun a draft.
-func (f *Footholds) countMembers(x *Step) (members, drafts map[*record.Worker]int) {
+func (f *SlotReservations) countMembers(x *Step) (members, drafts map[*record.Worker]int) {
 	members, drafts = map[*record.Worker]int{}, map[*record.Worker]int{}
 	for position, name := range x.Group {
 		w := f.Of(name)
@@ -122,7 +122,7 @@ func (f *Footholds) countMembers(x *Step) (members, drafts map[*record.Worker]in
 }
 
 // admitsGroup returns a function that reports whether the token of a worker applies to all parts of a loop.
-func (f *Footholds) admitsGroup(x *Step, probe *record.Task) func(*record.Worker) bool {
+func (f *SlotReservations) admitsGroup(x *Step, probe *record.Task) func(*record.Worker) bool {
 	known := map[*record.Token]bool{}
 	return func(w *record.Worker) bool {
 		token := f.Tokens.ByID[w.By]
@@ -175,7 +175,7 @@ func (d *Division) sum(of func(*site) int) (total int) {
 }
 
 // divide gives a loop its seats.
-func (f *Footholds) divide(d *Division, at record.Moment) {
+func (f *SlotReservations) divide(d *Division, at record.Moment) {
 	x, wanted := d.loop, d.wanted()
 	share := 0
 	if d.limit == 0 { // the tasks under one limit start in their order
@@ -184,16 +184,16 @@ func (f *Footholds) divide(d *Division, at record.Moment) {
 		share, d.crowded = min(wanted, fair), d.isCrowded(slots)
 	}
 	d.fill(share, wanted)
-	f.set(x, d.foothold(at))
+	f.set(x, d.slotReservation(at))
 	for _, r := range d.rivals {
 		if d.makeRoomFor(r.First) {
 			d.fill(share, wanted)
-			f.set(x, d.foothold(at))
+			f.set(x, d.slotReservation(at))
 		}
 	}
-	x.Foothold.mustLeave = d.mustLeave() || (d.limit != 0 && f.anchorsHinderRival(x))
+	x.SlotReservation.mustLeave = d.mustLeave() || (d.limit != 0 && f.anchorsHinderRival(x))
 	if d.gainsFromLayout() {
-		x.Foothold.spreadAt = x.StoreInterval.Began + f.spreadDelay(x)
+		x.SlotReservation.spreadAt = x.StoreInterval.Began + f.spreadDelay(x)
 	}
 }
 
@@ -404,9 +404,9 @@ func (d *Division) makeRoomFor(t *placement.Task) bool {
 	return false
 }
 
-// foothold returns the result of fill.
-func (d *Division) foothold(at record.Moment) foothold {
-	h := foothold{reviewed: at.Now, Priority: d.loop.Task.Priority, each: d.each}
+// slotReservation returns the result of fill.
+func (d *Division) slotReservation(at record.Moment) slotReservation {
+	h := slotReservation{reviewed: at.Now, Priority: d.loop.Task.Priority, each: d.each}
 	if d.crowded {
 		h.crowded, h.crowdSlots = true, d.crowdSlots()
 	}
@@ -497,12 +497,12 @@ func (d *Division) gainsFromLayout() bool {
 }
 
 // spreadDelay returns the age from which the store interval of a loop ends for a better layout.
-func (f *Footholds) spreadDelay(x *Step) int64 {
+func (f *SlotReservations) spreadDelay(x *Step) int64 {
 	return max(SpreadAfter, repayingFactor*resources.MoveCost(f.largeBytes(x)/int64(len(x.Group))))
 }
 
 // largeBytes returns the size of the large members of a loop.
-func (f *Footholds) largeBytes(x *Step) (bytes int64) {
+func (f *SlotReservations) largeBytes(x *Step) (bytes int64) {
 	for _, name := range x.Group {
 		if n := f.Namespaces.Get(name); n != nil && n.Bytes >= f.Namespaces.LargeBytes {
 			bytes += int64(n.Bytes)
@@ -513,7 +513,7 @@ func (f *Footholds) largeBytes(x *Step) (bytes int64) {
 
 // PrepareStoreInterval reviews a loop whose next round could begin a store interval. It returns nil
 // for other loops.
-func (f *Footholds) PrepareStoreInterval(x *Step, at record.Moment) *Division {
+func (f *SlotReservations) PrepareStoreInterval(x *Step, at record.Moment) *Division {
 	if x.StoreInterval.Every == 0 || !x.StoreInterval.Proven {
 		return nil
 	}
@@ -531,7 +531,7 @@ func (f *Footholds) PrepareStoreInterval(x *Step, at record.Moment) *Division {
 
 // LayOut gives the members their holders, if a store interval has begun. d is the result of
 // PrepareStoreInterval.
-func (f *Footholds) LayOut(d *Division, at record.Moment) {
+func (f *SlotReservations) LayOut(d *Division, at record.Moment) {
 	if d == nil || !d.loop.StoreInterval.IsOpen() || !d.canLayOut() {
 		return
 	}
@@ -550,7 +550,7 @@ func (f *Footholds) LayOut(d *Division, at record.Moment) {
 
 // blocksRepayMoves reports whether new blocks are worth moving the members of a loop. Large members
 // move only if the last round has sent messages, and enough rounds are left.
-func (f *Footholds) blocksRepayMoves(x *Step, workers int) bool {
+func (f *SlotReservations) blocksRepayMoves(x *Step, workers int) bool {
 	bytes := f.largeBytes(x)
 	rounds := repayingFactor * resources.MoveCost(bytes/int64(workers)) / max(x.StoreInterval.Pace.Round, 1)
 	return bytes == 0 || (x.Superstep > 0 && uint64(rounds) <= x.Rounds-x.Done)
@@ -577,7 +577,7 @@ func quotasOf(sites []*site, members int) []int {
 	return quotas
 }
 
-func (f *Footholds) presentLayout(x *Step, sites []*site) layout {
+func (f *SlotReservations) presentLayout(x *Step, sites []*site) layout {
 	indexes := map[*record.Worker]int{}
 	for i, s := range sites {
 		indexes[s.on] = i
@@ -641,5 +641,5 @@ func (x *Step) beginsDraftOnHolder(t *record.Task, prefer *placement.Preference)
 	if h == nil || prefer.Alone || t.Attempt >= namespaces.MaxStays {
 		return false
 	}
-	return x.Foothold.SeatOn(h.ID).Usable > 0 && h.Suits(&t.Placing)
+	return x.SlotReservation.SeatOn(h.ID).Usable > 0 && h.Suits(&t.Placing)
 }

@@ -16,19 +16,20 @@ import (
 
 // A round ends only when all members have run. If an input of an hour took the slot of one member
 // between two supersteps, the whole loop would wait for that hour. So from the level KeptSeats on,
-// a running loop has a foothold: seats on some workers, whose slots and resources the placement
-// keeps for it.
+// a running loop has a slot reservation: seats on some workers, whose slots and resources the
+// placement keeps for it.
 //
 //	against              the loop keeps
 //	a lower priority     one slot for each member, as far as the workers have slots
 //	the same priority    its share of the slots
 //	any priority         an anchor: one slot on each worker with its drafts, until it has stored them
 //
-// The foothold belongs to the loop, and not to its tasks. It is stored, and changes only in a
-// review: a few times a second, and before each store interval.
+// The slot reservation belongs to the loop, and not to its tasks. It is stored, and changes only in
+// a review: a few times a second, and before each store interval.
 //
-// No rule asks what a loop waits for. A loop that has run nothing for FootholdPatience keeps only its
-// anchors, until one of its tasks runs again. So other kept slots can delay work, but never block it.
+// No rule asks what a loop waits for. A loop that has run nothing for SlotReservationTimeout keeps
+// only its anchors, until one of its tasks runs again. So other kept slots can delay work, but
+// never block it.
 //
 //	layout.go  a review finds the workers that suit the loop
 //	layout.go   and divides their slots
@@ -41,14 +42,16 @@ const (
 	ReviewInterval = record.Second / 4
 	// reviewSpacing lengthens that time for each member and worker that the reviews of all loops examine.
 	reviewSpacing = record.Second / 100_000
-	// FootholdPatience lets a foothold outlast a short task of others, such as a cell that looks at a member.
-	FootholdPatience = 3 * record.Second
+	// SlotReservationTimeout lets a slot reservation outlast a short task of others, such as a cell
+	// that looks at a member.
+	SlotReservationTimeout = 3 * record.Second
 	// PauseWithSlots is the time for which a loop counts as running while it pauses for other work in its group.
 	PauseWithSlots = 30 * record.Second
 )
 
-// foothold is the stored part of a loop's claim to workers. It is zero below the level KeptSeats.
-type foothold struct {
+// slotReservation is the stored part of a loop's claim to workers. It is zero below the level
+// KeptSeats.
+type slotReservation struct {
 	reviewed  int64 // log time
 	idleSince int64 // of the first review at which the loop ran nothing, or 0
 
@@ -72,10 +75,10 @@ type Seat struct {
 	Usable   int // slots that no other work uses or waits for
 }
 
-func (h *foothold) exists() bool { return h.reviewed != 0 || len(h.Seats) > 0 || h.mustLeave }
+func (h *slotReservation) exists() bool { return h.reviewed != 0 || len(h.Seats) > 0 || h.mustLeave }
 
 // Wish returns the reason why a loop must store its drafts or begin none, or NoCause.
-func (h *foothold) Wish(now int64) record.StoreCause {
+func (h *slotReservation) Wish(now int64) record.StoreCause {
 	switch {
 	case h.mustLeave:
 		return record.ByTurn
@@ -86,14 +89,14 @@ func (h *foothold) Wish(now int64) record.StoreCause {
 }
 
 // SeatOn returns the seat on a worker. It is zero if the loop has none there.
-func (h *foothold) SeatOn(worker string) Seat {
+func (h *slotReservation) SeatOn(worker string) Seat {
 	if i, found := slices.BinarySearchFunc(h.Seats, worker, func(s Seat, id string) int { return cmp.Compare(s.Worker, id) }); found {
 		return h.Seats[i]
 	}
 	return Seat{}
 }
 
-func (h *foothold) append(b []byte) []byte {
+func (h *slotReservation) append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.reviewed), h.idleSince), h.spreadAt)
 	b = record.AppendAmounts(wire.AppendInt(wire.AppendBool(b, h.mustLeave), int64(h.Priority)), h.each)
 	b = wire.AppendUint(b, uint64(len(h.Seats)))
@@ -107,7 +110,7 @@ func (h *foothold) append(b []byte) []byte {
 	return b
 }
 
-func (h *foothold) read(r *wire.Reader) {
+func (h *slotReservation) read(r *wire.Reader) {
 	h.reviewed, h.idleSince, h.spreadAt = r.Int(), r.Int(), r.Int()
 	h.mustLeave, h.Priority, h.each = r.Bool(), int32(r.Int()), record.ReadAmounts(r)
 	for range r.Count() {
@@ -118,8 +121,9 @@ func (h *foothold) read(r *wire.Reader) {
 	}
 }
 
-// Footholds reviews the footholds of all loops, and passes them to the placement. It has no records.
-type Footholds struct {
+// SlotReservations reviews the slot reservations of all loops, and passes them to the placement. It
+// has no records.
+type SlotReservations struct {
 	*DraftHolders
 	Placement   *placement.Placement
 	Tokens      *access.TokenList
@@ -130,17 +134,17 @@ type Footholds struct {
 
 func (x *Step) AsTenant() placement.Loop { return placement.Loop(x.Serial) }
 
-// set replaces the foothold of a loop, except for the anchors of its drafts.
-func (f *Footholds) set(x *Step, h foothold) {
+// set replaces the slot reservation of a loop, except for the anchors of its drafts.
+func (f *SlotReservations) set(x *Step, h slotReservation) {
 	f.anchorDrafts(x, &h)
 	f.release(x)
-	x.Foothold = h
+	x.SlotReservation = h
 	f.keep(x)
 }
 
 // keep tells the placement about the seats of a loop.
-func (f *Footholds) keep(x *Step) {
-	h := &x.Foothold
+func (f *SlotReservations) keep(x *Step) {
+	h := &x.SlotReservation
 	for _, s := range h.Seats {
 		keep := placement.Keep{Priority: h.Priority, Each: h.each, Slots: s.Slots, Share: s.Share, Anchored: s.anchored}
 		keep.Crowded, keep.CrowdSlots = h.crowded, h.crowdSlots
@@ -149,7 +153,7 @@ func (f *Footholds) keep(x *Step) {
 }
 
 // Loaded follows the loading of the steps.
-func (f *Footholds) Loaded() {
+func (f *SlotReservations) Loaded() {
 	f.followLevel()
 	for _, x := range f.Steps.Loops {
 		f.keep(x)
@@ -158,7 +162,7 @@ func (f *Footholds) Loaded() {
 }
 
 // settingsOf returns the settings of the queue of a loop's parts.
-func (f *Footholds) settingsOf(x *Step) (s placement.Settings) {
+func (f *SlotReservations) settingsOf(x *Step) (s placement.Settings) {
 	if q := f.Placement.Queue(x.Task.Options.QueueName()); q != nil {
 		s = q.Settings()
 	}
@@ -169,7 +173,7 @@ func (f *Footholds) settingsOf(x *Step) (s placement.Settings) {
 }
 
 // mayKeep reports whether a loop runs, and waits neither for a person nor for the rate of its queue.
-func (f *Footholds) mayKeep(x *Step, at record.Moment) bool {
+func (f *SlotReservations) mayKeep(x *Step, at record.Moment) bool {
 	hasEnded := x.Ending || x.Undone || x.HasSucceeded()
 	if at.Level < since.KeptSeats || at.Paused || hasEnded || x.IsStopped() || x.NeedsRepair() {
 		return false
@@ -178,9 +182,10 @@ func (f *Footholds) mayKeep(x *Step, at record.Moment) bool {
 	return !s.Paused && s.Limits.Rate.Count == 0 && s.KeyLimits.Rate.Count == 0
 }
 
-// ReleaseIfHalted ends the foothold of a step that may keep nothing. It follows each change of a step.
-func (f *Footholds) ReleaseIfHalted(x *Step, at record.Moment) {
-	if !x.Foothold.exists() {
+// ReleaseIfHalted ends the slot reservation of a step that may keep nothing. It follows each change
+// of a step.
+func (f *SlotReservations) ReleaseIfHalted(x *Step, at record.Moment) {
+	if !x.SlotReservation.exists() {
 		return
 	}
 	f.liftAnchors(x, at)
@@ -190,17 +195,17 @@ func (f *Footholds) ReleaseIfHalted(x *Step, at record.Moment) {
 	}
 }
 
-// release ends the foothold of a loop, with its anchors.
-func (f *Footholds) release(x *Step) {
-	for _, s := range x.Foothold.Seats {
+// release ends the slot reservation of a loop, with its anchors.
+func (f *SlotReservations) release(x *Step) {
+	for _, s := range x.SlotReservation.Seats {
 		f.Placement.SetKeep(s.Worker, x.AsTenant(), placement.Keep{})
 	}
-	x.Foothold = foothold{}
+	x.SlotReservation = slotReservation{}
 	f.Steps.Touch(x)
 }
 
 // FollowCommand follows each accepted command.
-func (f *Footholds) FollowCommand(c record.Command, at record.Moment) {
+func (f *SlotReservations) FollowCommand(c record.Command, at record.Moment) {
 	switch c.(type) {
 	case *record.SetQueue:
 		for _, x := range f.Steps.Loops {
@@ -215,7 +220,7 @@ func (f *Footholds) FollowCommand(c record.Command, at record.Moment) {
 		}
 		f.followLevel()
 		for _, x := range f.Steps.Loops {
-			f.set(x, x.Foothold.clone())
+			f.set(x, x.SlotReservation.clone())
 			f.liftAnchors(x, at)
 		}
 	}
@@ -223,22 +228,22 @@ func (f *Footholds) FollowCommand(c record.Command, at record.Moment) {
 
 // isUnderWay reports whether a loop has seats, or could get some. The parts of its first round wait
 // like single tasks, so all of them must have started.
-func (f *Footholds) isUnderWay(x *Step) bool {
-	if len(x.Foothold.Seats) > 0 || x.StoreInterval.IsIn(record.OnFastPath) {
+func (f *SlotReservations) isUnderWay(x *Step) bool {
+	if len(x.SlotReservation.Seats) > 0 || x.StoreInterval.IsIn(record.OnFastPath) {
 		return true
 	}
 	used := f.Placement.UsedBy(x.AsTenant())
 	return used > 0 && (x.Round > 1 || used >= x.Parts)
 }
 
-func (f *Footholds) nextReview(x *Step) int64 {
+func (f *SlotReservations) nextReview(x *Step) int64 {
 	examined := len(f.Steps.Loops) * (len(x.Group) + len(f.Workers.List))
-	return x.Foothold.reviewed + ReviewInterval + int64(examined)*reviewSpacing
+	return x.SlotReservation.reviewed + ReviewInterval + int64(examined)*reviewSpacing
 }
 
 // ReviewDue reviews the loops whose time has come. It precedes the commands of a log entry, so it
 // never sees a loop in the gap between two supersteps.
-func (f *Footholds) ReviewDue(at record.Moment) {
+func (f *SlotReservations) ReviewDue(at record.Moment) {
 	if at.Level < since.KeptSeats {
 		return
 	}
@@ -260,8 +265,8 @@ func (f *Footholds) ReviewDue(at record.Moment) {
 }
 
 // EachDeadline calls next with the log times at which a review could let another task start.
-func (f *Footholds) EachDeadline(next func(int64)) {
-	keepsFromOthers := func(x *Step) bool { return len(x.Foothold.Seats) > 0 && len(f.Tasks.ByID) > x.Live }
+func (f *SlotReservations) EachDeadline(next func(int64)) {
+	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Seats) > 0 && len(f.Tasks.ByID) > x.Live }
 	if !slices.ContainsFunc(f.Steps.Loops, keepsFromOthers) || !f.Placement.HasRivals() {
 		return
 	}
@@ -272,26 +277,26 @@ func (f *Footholds) EachDeadline(next func(int64)) {
 	}
 }
 
-// review renews the foothold of a loop, or ends it if the loop has been idle for too long.
-func (f *Footholds) review(x *Step, at record.Moment) {
-	d, idleSince := f.survey(x, at), cmp.Or(x.Foothold.idleSince, at.Now)
+// review renews the slot reservation of a loop, or ends it if the loop has been idle for too long.
+func (f *SlotReservations) review(x *Step, at record.Moment) {
+	d, idleSince := f.survey(x, at), cmp.Or(x.SlotReservation.idleSince, at.Now)
 	switch {
 	case d.isWorking():
 		f.divide(d, at)
-	case len(x.Foothold.Seats) > 0 && at.Now < idleSince+FootholdPatience:
+	case len(x.SlotReservation.Seats) > 0 && at.Now < idleSince+SlotReservationTimeout:
 		f.divide(d, at)
-		x.Foothold.idleSince = idleSince
+		x.SlotReservation.idleSince = idleSince
 	default:
 		f.keepOnlyAnchors(x, at)
-		x.Foothold.mustLeave = x.Foothold.mustLeave || x.StoreInterval.IsIn(record.OnFastPath)
+		x.SlotReservation.mustLeave = x.SlotReservation.mustLeave || x.StoreInterval.IsIn(record.OnFastPath)
 		if x.HoldsAnchors(at.Level) { // its seats are no reason for further patience
-			x.Foothold.idleSince = idleSince
+			x.SlotReservation.idleSince = idleSince
 		}
 	}
 }
 
 // Guide completes the preference for a candidate. n is its namespace, or nil.
-func (f *Footholds) Guide(t *record.Task, n *record.Namespace, prefer *placement.Preference) {
+func (f *SlotReservations) Guide(t *record.Task, n *record.Namespace, prefer *placement.Preference) {
 	if f.Counters.Level < since.KeptSeats || len(f.Steps.Loops) == 0 {
 		return
 	}
@@ -303,7 +308,7 @@ func (f *Footholds) Guide(t *record.Task, n *record.Namespace, prefer *placement
 }
 
 // LoopInTheWay returns the oldest loop that keeps slots of a worker from a waiting task, or nil.
-func (f *Footholds) LoopInTheWay(w *record.Worker, t *record.Task) *Step {
+func (f *SlotReservations) LoopInTheWay(w *record.Worker, t *record.Task) *Step {
 	for _, loop := range w.Place.LoopsKeepingFrom(t.Priority) {
 		i, isOpen := slices.BinarySearchFunc(f.Steps.Loops, loop, func(x *Step, l placement.Loop) int { return cmp.Compare(x.AsTenant(), l) })
 		if isOpen && loop != t.Tenant() {
@@ -332,7 +337,7 @@ func (x *Step) HoldsAnchors(level uint64) bool {
 }
 
 // anchor adds an anchor to the seat on a worker, which it creates if necessary.
-func (h *foothold) anchor(x *Step, worker string) {
+func (h *slotReservation) anchor(x *Step, worker string) {
 	if len(h.Seats) == 0 {
 		h.Priority, h.each = x.Task.Priority, x.Task.Options.Requires.ForPlacement().Amounts
 	}
@@ -343,14 +348,15 @@ func (h *foothold) anchor(x *Step, worker string) {
 	h.Seats[i].anchored, h.Seats[i].Slots = true, max(h.Seats[i].Slots, 1)
 }
 
-func (h *foothold) clone() foothold {
+func (h *slotReservation) clone() slotReservation {
 	c := *h
 	c.Seats = slices.Clone(h.Seats)
 	return c
 }
 
-// anchorDrafts completes a new foothold of a loop, whatever has decided about its other seats.
-func (f *Footholds) anchorDrafts(x *Step, h *foothold) {
+// anchorDrafts completes a new slot reservation of a loop, whatever has decided about its other
+// seats.
+func (f *SlotReservations) anchorDrafts(x *Step, h *slotReservation) {
 	if !x.HoldsAnchors(f.Counters.Level) {
 		return
 	}
@@ -363,24 +369,24 @@ func (f *Footholds) anchorDrafts(x *Step, h *foothold) {
 }
 
 // FollowAssignment anchors a draft that begins on a worker which the last review has not foreseen.
-func (f *Footholds) FollowAssignment(t *record.Task) {
+func (f *SlotReservations) FollowAssignment(t *record.Task) {
 	x := f.Steps.StoreIntervalOf(t)
 	if x == nil || t.State != record.Running || !x.HoldsAnchors(f.Counters.Level) {
 		return
 	}
-	if x.Foothold.SeatOn(t.Worker).anchored {
+	if x.SlotReservation.SeatOn(t.Worker).anchored {
 		return
 	}
-	f.set(x, x.Foothold.clone())
+	f.set(x, x.SlotReservation.clone())
 }
 
 // liftAnchors ends the anchors of a loop whose store interval has ended.
-func (f *Footholds) liftAnchors(x *Step, at record.Moment) {
+func (f *SlotReservations) liftAnchors(x *Step, at record.Moment) {
 	isAnchored := func(s Seat) bool { return s.anchored }
-	if at.Level < since.FirmAnchors || x.StoreInterval.CanBeLost() || !slices.ContainsFunc(x.Foothold.Seats, isAnchored) {
+	if at.Level < since.FirmAnchors || x.StoreInterval.CanBeLost() || !slices.ContainsFunc(x.SlotReservation.Seats, isAnchored) {
 		return
 	}
-	h := x.Foothold.clone()
+	h := x.SlotReservation.clone()
 	for i := range h.Seats {
 		h.Seats[i].anchored = false
 	}
@@ -388,7 +394,7 @@ func (f *Footholds) liftAnchors(x *Step, at record.Moment) {
 }
 
 // followLevel begins the rules of this file when the farm has reached their level, or has loaded its state.
-func (f *Footholds) followLevel() {
+func (f *SlotReservations) followLevel() {
 	if f.Counters.Level >= since.FirmAnchors {
 		f.Placement.HoldAnchors()
 	}
@@ -396,23 +402,23 @@ func (f *Footholds) followLevel() {
 
 // awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would bring
 // its store nearer, and anchors would block the work for which somebody has paused the queue.
-func (f *Footholds) awaitsResumption(x *Step) bool {
+func (f *SlotReservations) awaitsResumption(x *Step) bool {
 	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(record.OnFastPath)
 }
 
 // keepOnlyAnchors gives up all other seats of a loop. No share then decides when the loop must leave, so
 // it leaves for any waiting task that has at least its priority.
-func (f *Footholds) keepOnlyAnchors(x *Step, at record.Moment) {
-	f.set(x, foothold{reviewed: at.Now})
-	x.Foothold.mustLeave = f.anchorsHinderRival(x)
+func (f *SlotReservations) keepOnlyAnchors(x *Step, at record.Moment) {
+	f.set(x, slotReservation{reviewed: at.Now})
+	x.SlotReservation.mustLeave = f.anchorsHinderRival(x)
 }
 
 // anchorsHinderRival reports whether an anchor of a loop keeps a task with at least its priority waiting.
-func (f *Footholds) anchorsHinderRival(x *Step) bool {
+func (f *SlotReservations) anchorsHinderRival(x *Step) bool {
 	if !x.HoldsAnchors(f.Counters.Level) {
 		return false
 	}
-	keep := placement.Keep{Priority: x.Foothold.Priority, Each: x.Foothold.each}
+	keep := placement.Keep{Priority: x.SlotReservation.Priority, Each: x.SlotReservation.each}
 	for _, r := range f.Placement.Rivals(x.Task.Priority, 1) {
 		t := r.First.Owner.(*record.Task)
 		hinders := func(s Seat) bool {
@@ -422,7 +428,7 @@ func (f *Footholds) anchorsHinderRival(x *Step) bool {
 			}
 			return t.Suspect(f.Counters.Level) || w.Place.AwaitsAnchor(r.First, x.AsTenant(), keep)
 		}
-		if t.Tenant() != x.AsTenant() && slices.ContainsFunc(x.Foothold.Seats, hinders) {
+		if t.Tenant() != x.AsTenant() && slices.ContainsFunc(x.SlotReservation.Seats, hinders) {
 			return true
 		}
 	}
@@ -450,14 +456,14 @@ func (d *Division) vacateForRivals() {
 
 // KeepsLimitFrom reports whether a candidate must wait for a store, because it would take a place
 // within a limit that the rest of the store interval needs. The loop then stores after its round.
-func (f *Footholds) KeepsLimitFrom(t *record.Task) (keeps bool) {
+func (f *SlotReservations) KeepsLimitFrom(t *record.Task) (keeps bool) {
 	if len(f.Steps.Members) == 0 || !t.Placing.Limited() || f.Steps.StoreIntervalOf(t) != nil {
 		return false
 	}
 	for _, x := range f.Steps.Loops {
 		o := x.Task.Options
 		sharesLimit := t.Placing.SharesLimitWith(o.QueueName(), o.Key) || t.Placing.SharesLimitWith(record.DefaultQueue, "")
-		if !sharesLimit || !x.HoldsAnchors(f.Counters.Level) || len(x.Foothold.Seats) == 0 {
+		if !sharesLimit || !x.HoldsAnchors(f.Counters.Level) || len(x.SlotReservation.Seats) == 0 {
 			continue
 		}
 		keeps = true
@@ -470,22 +476,22 @@ func (f *Footholds) KeepsLimitFrom(t *record.Task) (keeps bool) {
 }
 
 // leaveLimitToOthers lets a loop without tasks run an ordinary round if other tasks wait within its limits.
-func (f *Footholds) leaveLimitToOthers(x *Step, at record.Moment) {
+func (f *SlotReservations) leaveLimitToOthers(x *Step, at record.Moment) {
 	o := x.Task.Options
 	isAwaited := func(queue, key string) bool { return f.Placement.Queue(queue).HasCandidatesUnderLimit(key) }
 	if at.Level >= since.FirmAnchors && (isAwaited(o.QueueName(), o.Key) || isAwaited(record.DefaultQueue, "")) {
-		x.Foothold.mustLeave = true
+		x.SlotReservation.mustLeave = true
 		f.Steps.Touch(x)
 	}
 }
 
 // SkipCrowd follows a candidate that has found no worker. If its loop is in a crowd, the other members would
 // find none either, and each command would take quadratic time to learn that.
-func (f *Footholds) SkipCrowd(t *record.Task) {
+func (f *SlotReservations) SkipCrowd(t *record.Task) {
 	isInCrowd := func(candidate *placement.Task) bool {
 		t := candidate.Owner.(*record.Task)
 		x := f.Steps.Of(t)
-		return x != nil && x.Foothold.crowded && !x.StoreInterval.IsOpen() && !t.Suspect(f.Counters.Level)
+		return x != nil && x.SlotReservation.crowded && !x.StoreInterval.IsOpen() && !t.Suspect(f.Counters.Level)
 	}
 	if isInCrowd(&t.Placing) && t.Placing.IsSkipped() {
 		f.Placement.SkipAlike(&t.Placing, isInCrowd)

@@ -277,13 +277,13 @@ type Step struct {
 	Loan  loan           // of a plain step
 
 	StepProgress
-	Members       []MemberFlags // by position
-	StoreInterval record.StoreIntervals
-	Foothold      foothold
-	exit          exitPlan
-	Cut           cut
-	Steering      steering
-	Trace         record.StepTrace
+	Members         []MemberFlags // by position
+	StoreInterval   record.StoreIntervals
+	SlotReservation slotReservation
+	exit            exitPlan
+	Cut             cut
+	Steering        steering
+	Trace           record.StepTrace
 
 	// The other fields exist only in an open step, and follow from the records.
 	Positions     map[string]int

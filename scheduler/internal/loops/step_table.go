@@ -389,7 +389,7 @@ const (
 	tagHadStoreEvery   = 25
 	tagFastPath        = 30
 	tagFastPathBackoff = 31
-	tagFoothold        = 35
+	tagSlotReservation = 35
 	tagCadence         = 40
 	tagWithheld        = 41
 	tagCatchUp         = 42
@@ -423,8 +423,8 @@ func (x *Step) appendTagged(b []byte) []byte {
 	if r := &x.StoreInterval.Rest; *r != (record.FastPathBackoff{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFastPathBackoff), r.Append(nil))
 	}
-	if x.Foothold.exists() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagFoothold), x.Foothold.append(nil))
+	if x.SlotReservation.exists() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagSlotReservation), x.SlotReservation.append(nil))
 	}
 	if c := &x.StoreInterval.Cadence; *c != (record.Cadence{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCadence), c.Append(nil))
@@ -467,8 +467,8 @@ func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
 		x.StoreInterval.FastPath = readFastPath(value)
 	case tagFastPathBackoff:
 		x.StoreInterval.Rest = readFastPathBackoff(value)
-	case tagFoothold:
-		x.Foothold.read(value)
+	case tagSlotReservation:
+		x.SlotReservation.read(value)
 	case tagCadence:
 		x.StoreInterval.Cadence = readCadence(value)
 	case tagWithheld:

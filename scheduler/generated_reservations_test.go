@@ -7,8 +7,8 @@ import (
 	. "farm/scheduler/record"
 )
 
-// This file has the bound of the slots that loops keep: they can delay other work, but never block it.
-// testdata/footholds.txt shows which slots a loop keeps.
+// This file has the bound of the slots that loops keep: they can delay other work, but never block
+// it. testdata/slotreservations.txt shows which slots a loop keeps.
 
 const idleKeeper faultKind = "a loop keeps slots although it does not run"
 
@@ -29,7 +29,7 @@ func (h *history) submitBelowLoop(id string) bool {
 	return h.request(c)
 }
 
-// seatWatch checks the footholds of all loops.
+// seatWatch checks the slot reservations of all loops.
 type seatWatch struct {
 	ran  map[string]int64 // when each loop last had a running task, or no seats
 	idle map[string]int64 // the first entry in which a review must have seen that it has none

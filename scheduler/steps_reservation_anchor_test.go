@@ -121,7 +121,7 @@ func TestStoreIntervalKeepsItsSeatsDuringASilence(t *testing.T) {
 		f.run(record.Second)
 		f.openMap(8, hour, -1, nil)
 		f.silence("w0")
-		f.run(10 * loops.FootholdPatience)
+		f.run(10 * loops.SlotReservationTimeout)
 		f.do(&record.WorkerHeard{Worker: "w0", Incarnation: 1})
 		f.run(record.Second)
 		f.wantRunning("map", 0)

@@ -113,7 +113,7 @@ func TestLoopAloneIsAsFastAsAtLevel10(t *testing.T) {
 	})
 }
 
-func TestFootholdIsTheSameAfterARestart(t *testing.T) {
+func TestSlotReservationIsTheSameAfterARestart(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		var records []plainRecords
 		for _, reloads := range []bool{false, true} {
@@ -397,7 +397,7 @@ func TestWaitingLoopGivesItsSlotsAway(t *testing.T) {
 	f.run(record.Second / 2)
 	f.wantState("other", record.Running)
 	f.wantRunning("map", 0)
-	f.run(loops.PauseWithSlots + loops.FootholdPatience + record.Second/2)
+	f.run(loops.PauseWithSlots + loops.SlotReservationTimeout + record.Second/2)
 	f.wantKept(0)
 	f.wantRunning("map", 3)
 }
@@ -421,7 +421,7 @@ func TestLoopThatWaitsForASilentWorkerGivesItsSlotsAway(t *testing.T) {
 		f := beginLoop(t, x)
 		f.openMap(3, 4*record.Second, -1, nil)
 		f.silence("w0")
-		f.run(loops.FootholdPatience - record.Second/2)
+		f.run(loops.SlotReservationTimeout - record.Second/2)
 		f.wantRunning("map", 0)
 		f.run(record.Second + record.Second/2)
 		f.wantKept(0)
@@ -435,7 +435,7 @@ func TestLoopThatWaitsForASilentWorkerGivesItsSlotsAway(t *testing.T) {
 	})
 }
 
-func TestFootholdOutlastsALongPause(t *testing.T) {
+func TestSlotReservationOutlastsALongPause(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		f := beginLoop(t, x)
 		f.openMap(8, hour, -2, nil)
@@ -446,7 +446,7 @@ func TestFootholdOutlastsALongPause(t *testing.T) {
 	})
 }
 
-func TestFootholdOutlastsALookAtAMember(t *testing.T) {
+func TestSlotReservationOutlastsALookAtAMember(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		f := beginLoop(t, x)
 		f.openMap(8, hour, -2, nil)
@@ -476,7 +476,7 @@ func TestTaskInAdvanceDoesNotCountAsRunning(t *testing.T) {
 	f.run(record.Second / 2)
 	f.openMap(8, hour, -1, nil)
 	f.submitTaking(hour, &record.Submit{ID: "long", Namespace: "l-0"})
-	f.run(loops.FootholdPatience + record.Second)
+	f.run(loops.SlotReservationTimeout + record.Second)
 	f.wantRunning("l", 1)
 	f.wantKept(0)
 }
@@ -544,7 +544,7 @@ func TestLongTasksNeedNoEventForAReview(t *testing.T) {
 	f.run(record.Second)
 	f.submitTaking(hour, &record.Submit{ID: "long", Namespace: "l-0"})
 	f.openMap(2, hour, -1, nil)
-	f.run(loops.PauseWithSlots + loops.FootholdPatience + record.Second)
+	f.run(loops.PauseWithSlots + loops.SlotReservationTimeout + record.Second)
 	f.wantRunning("map", 1)
 }
 
