@@ -12,7 +12,7 @@ import (
 // Message has the address and the options of a message. Its methods return a changed copy, and Send sends it:
 //
 //	farm.To("acct-8").Send((*Account).Deposit, 30)
-//	farm.To(seat).Reply((*Order).Reserved, seat).Send((*Seat).Reserve, farm.Namespace())
+//	farm.To(seat).Reply((*Order).Reserved, seat).Send((*Allocation).Reserve, farm.Namespace())
 //	farm.To(farm.Namespace()).Named("expiry").After(15 * time.Minute).Send((*Order).Expire)
 type Message struct {
 	task  Task

@@ -55,7 +55,7 @@ const MemoryForSmallPortions = active.PortionPart * (record.TaskMemory - 1)
 // CheckInvariants compares all redundant data of a state.
 func CheckInvariants(s *State) error {
 	checks := []func(*State) error{checkLive, checkLines, checkSchedules, checkJobs, checkParkedCounts,
-		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed, checkShares, checkSeats}
+		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed, checkShares, checkAllocations}
 	if !s.hasPendingChanges() {
 		checks = append(checks, checkTasks, checkClaims, checkBlocked, checkReady, checkDue, checkOrdered)
 	}
@@ -67,17 +67,18 @@ func CheckInvariants(s *State) error {
 	return s.CheckRecords(neverStop)
 }
 
-// checkSeats compares the slots that the placement keeps with the slot reservations of the loops.
-func checkSeats(s *State) error {
+// checkAllocations compares the slots that the placement keeps with the slot reservations of the
+// loops.
+func checkAllocations(s *State) error {
 	for _, w := range s.workers.List {
-		var seated []placement.Loop
+		var allocated []placement.Loop
 		for _, x := range s.steps.Loops {
-			if x.SlotReservation.SeatOn(w.ID).Slots > 0 {
-				seated = append(seated, x.AsTenant())
+			if x.SlotReservation.AllocationOn(w.ID).Slots > 0 {
+				allocated = append(allocated, x.AsTenant())
 			}
 		}
-		if keeping := w.Place.LoopsKeepingFrom(math.MinInt32); !slices.Equal(keeping, seated) {
-			return fmt.Errorf("worker %s keeps slots for the loops %v, but %v have seats there", w.ID, keeping, seated)
+		if keeping := w.Place.LoopsKeepingFrom(math.MinInt32); !slices.Equal(keeping, allocated) {
+			return fmt.Errorf("worker %s keeps slots for the loops %v, but %v have seats there", w.ID, keeping, allocated)
 		}
 	}
 	return nil
@@ -86,7 +87,7 @@ func checkSeats(s *State) error {
 // KeptSlots returns the number of slots that a loop keeps from lower priorities.
 func KeptSlots(s *State, loop string) (slots int) {
 	if x := s.steps.Open[loop]; x != nil {
-		for _, k := range x.SlotReservation.Seats {
+		for _, k := range x.SlotReservation.Allocations {
 			slots += k.Slots
 		}
 	}
@@ -103,7 +104,7 @@ func HoldsAnchors(s *State, loop string) bool {
 // WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
 func WaitsForItsHolder(s *State, t *record.Task) bool {
 	x := s.steps.StoreIntervalOf(t)
-	isLaidOut := x != nil && x.SlotReservation.SeatOn(t.Worker).Usable > 0 && t.Attempt <= namespaces.MaxStays
+	isLaidOut := x != nil && x.SlotReservation.AllocationOn(t.Worker).Usable > 0 && t.Attempt <= namespaces.MaxStays
 	return s.DraftOf(t).Count > 0 || isLaidOut
 }
 

@@ -77,7 +77,7 @@ type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
 	return []promise{
-		newLedger(), newMail(), inputOrder{}, newSeatWatch(), bookings{}, foldedResults{}, newStoreIntervalWatch(),
+		newLedger(), newMail(), inputOrder{}, newAllocationWatch(), bookings{}, foldedResults{}, newStoreIntervalWatch(),
 		jobFailures{}, exactModel{}, newCautionWatch(),
 		newSteeringWatch(), leftovers{},
 	}

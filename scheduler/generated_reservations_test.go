@@ -29,25 +29,25 @@ func (h *history) submitBelowLoop(id string) bool {
 	return h.request(c)
 }
 
-// seatWatch checks the slot reservations of all loops.
-type seatWatch struct {
-	ran  map[string]int64 // when each loop last had a running task, or no seats
+// allocationWatch checks the slot reservations of all loops.
+type allocationWatch struct {
+	ran  map[string]int64 // when each loop last had a running task, or no allocations
 	idle map[string]int64 // the first entry in which a review must have seen that it has none
 
 	hadNoTask map[string]bool // at the last event; a review precedes the end of a pause in the same entry
 }
 
-func newSeatWatch() *seatWatch {
-	return &seatWatch{ran: map[string]int64{}, idle: map[string]int64{}, hadNoTask: map[string]bool{}}
+func newAllocationWatch() *allocationWatch {
+	return &allocationWatch{ran: map[string]int64{}, idle: map[string]int64{}, hadNoTask: map[string]bool{}}
 }
 
-func (u *seatWatch) follow(h *history, e *event) {
+func (u *allocationWatch) follow(h *history, e *event) {
 	for _, x := range h.s.Loops(nil) {
 		u.checkKeeper(h, x, e.command == entryBegins)
 	}
 }
 
-func (u *seatWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
+func (u *allocationWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
 	keeps := KeptSlots(h.s, x.ID) > 0
 	isOwn := func(t *Task) bool { return StepOf(t) == x.ID }
 	hasNoTask := x.Cells+x.Messages == 0 // it uses the fast path, or the next portion of its parts is due

@@ -122,9 +122,9 @@ func (s *State) advanceLoop(x *loops.Step) {
 		if !continues {
 			return
 		}
-		seats := s.slotReservations.PrepareStoreInterval(x, s.moment())
+		allocations := s.slotReservations.PrepareStoreInterval(x, s.moment())
 		s.beginStoreInterval(x)
-		s.slotReservations.LayOut(seats, s.moment())
+		s.slotReservations.LayOut(allocations, s.moment())
 		x.BeginRound(s.moment())
 		s.considerFastPath(x)
 	}

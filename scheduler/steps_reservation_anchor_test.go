@@ -114,7 +114,7 @@ func TestTaskThatMustRunAloneWaitsForTheStore(t *testing.T) {
 	})
 }
 
-func TestStoreIntervalKeepsItsSeatsDuringASilence(t *testing.T) {
+func TestStoreIntervalKeepsItsReservedSlotsDuringASilence(t *testing.T) {
 	forEachStoreInterval(t, func(t *testing.T, x simulation) {
 		f := newSharedFarm(t, since.FirmAnchors, 2, 2)
 		f.openLoop("l", x, 0)
@@ -132,7 +132,7 @@ func TestStoreIntervalKeepsItsSeatsDuringASilence(t *testing.T) {
 
 func TestAnchorsBeginWhenTheLevelRises(t *testing.T) {
 	forEachStoreInterval(t, func(t *testing.T, x simulation) {
-		f := newSharedFarm(t, since.KeptSeats, 2)
+		f := newSharedFarm(t, since.ReservedSlots, 2)
 		f.openLoop("l", x, 0)
 		f.run(2 * record.Second)
 		f.do(&record.RaiseLevel{Level: since.FirmAnchors})

@@ -211,7 +211,7 @@ func TestFastPathSpreadsToJoiningWorkers(t *testing.T) {
 	f.wantLayout("001122")
 }
 
-func TestLongCallsKeepTheirSeats(t *testing.T) {
+func TestLongCallsKeepTheirReservedSlots(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		x.members = 8
 		f := beginLoop(t, x)

@@ -59,7 +59,7 @@ func TestJoiningWorkersGetMembers(t *testing.T) {
 		s.wantRounds(record.Running, 1)
 		s.wait(1)
 		s.runToRound(8)
-		if s.state.Level < since.KeptSeats {
+		if s.state.Level < since.ReservedSlots {
 			s.wantRounds(record.Running, 1)
 			return
 		}
@@ -136,7 +136,7 @@ func TestNeighboursShareAWorker(t *testing.T) {
 		slots []uint32
 		want  string
 	}{
-		{since.KeptSeats - 1, []uint32{1, 1, 1}, "012012012012"},
+		{since.ReservedSlots - 1, []uint32{1, 1, 1}, "012012012012"},
 		{since.FirmAnchors, []uint32{1, 1, 1}, "000011112222"},
 		{since.FirmAnchors, []uint32{8, 8, 8}, "000011112222"},
 		{since.FirmAnchors, []uint32{1, 3, 2}, "001111112222"},
@@ -205,7 +205,7 @@ func TestLargeMembersOfAFastPathGetNewBlocks(t *testing.T) {
 }
 
 func TestLayoutLeavesASickWorkerOut(t *testing.T) {
-	f := newSharedFarm(t, since.KeptSeats, 1, 1, 1)
+	f := newSharedFarm(t, since.ReservedSlots, 1, 1, 1)
 	f.sick = "w1"
 	f.openLoop("l", simulation{members: 40, every: hour, retries: 5, fastPaths: true}, 0)
 	f.run(5 * record.Second)

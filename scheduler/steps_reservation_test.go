@@ -70,7 +70,7 @@ func TestLoopAndMapShareAFarm(t *testing.T) {
 }
 
 func TestMapStopsALoopAtLevel10(t *testing.T) {
-	if rate, slots := besideMap(t, since.KeptSeats-1, 1, kindsOfLoop["drafts"], hour, -1); rate != 0 || slots == 0 {
+	if rate, slots := besideMap(t, since.ReservedSlots-1, 1, kindsOfLoop["drafts"], hour, -1); rate != 0 || slots == 0 {
 		t.Errorf("the loop has %.2f of its rate, and the map %.2f slots", rate, slots)
 	}
 }
@@ -95,7 +95,7 @@ func TestLoopAloneIsAsFastAsAtLevel10(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		x.members = 11
 		var made []float64
-		for _, level := range []uint64{since.KeptSeats - 1, since.FirmAnchors} {
+		for _, level := range []uint64{since.ReservedSlots - 1, since.FirmAnchors} {
 			f := newSharedFarm(t, level, 2, 2, 2)
 			f.openLoop("l", x, 0)
 			rounds, _ := f.measure(5 * record.Second)
@@ -225,7 +225,7 @@ func TestSeriesLeavesAKeptSlot(t *testing.T) {
 }
 
 // Tasks that wait on w0 would take each slot before the other loop could.
-func TestDraftsDoNotQueueOnTheSeatOfAnotherLoop(t *testing.T) {
+func TestDraftsDoNotQueueOnTheAllocationOfAnotherLoop(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 1, 1)
 	f.openLoop("l", simulation{members: 4, every: hour}, 0)
 	f.run(record.Second)
@@ -416,7 +416,7 @@ func (f *sharedFarm) silence(worker string) {
 func TestLoopThatWaitsForASilentWorkerGivesItsSlotsAway(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		if x.every != 0 {
-			t.Skip("see TestStoreIntervalKeepsItsSeatsDuringASilence")
+			t.Skip("see TestStoreIntervalKeepsItsReservedSlotsDuringASilence")
 		}
 		f := beginLoop(t, x)
 		f.openMap(3, 4*record.Second, -1, nil)
@@ -495,8 +495,9 @@ func TestWaitForAKeptSlotNamesTheLoop(t *testing.T) {
 	}
 }
 
-// withIdleSeat returns a farm in which the loop "l" has just ended its task on w0, and runs another on w1.
-func withIdleSeat(t *testing.T, before func(*sharedFarm)) *sharedFarm {
+// withIdleAllocation returns a farm in which the loop "l" has just ended its task on w0, and runs
+// another on w1.
+func withIdleAllocation(t *testing.T, before func(*sharedFarm)) *sharedFarm {
 	f := newSharedFarm(t, since.FirmAnchors, 1, 1, 1)
 	before(f)
 	f.openLoop("l", simulation{members: 2, every: hour}, 0)
@@ -509,7 +510,7 @@ func withIdleSeat(t *testing.T, before func(*sharedFarm)) *sharedFarm {
 func TestNoDetourLeadsToAKeptSlot(t *testing.T) {
 	nothing := func(*sharedFarm) {}
 	t.Run("a large namespace whose holder it is", func(t *testing.T) {
-		f := withIdleSeat(t, func(f *sharedFarm) {
+		f := withIdleAllocation(t, func(f *sharedFarm) {
 			large := record.Delta{Put: []record.Item{{Key: "v/state", Value: make([]byte, 300<<10)}}}
 			f.do(&record.Submit{ID: "set", Namespace: "large", Kind: record.Patch, Body: large.Encode()})
 			f.submitTaking(millisecond, &record.Submit{ID: "first", Namespace: "large"})
@@ -521,7 +522,7 @@ func TestNoDetourLeadsToAKeptSlot(t *testing.T) {
 		}
 	})
 	t.Run("a task that avoids the free worker", func(t *testing.T) {
-		f := withIdleSeat(t, nothing)
+		f := withIdleAllocation(t, nothing)
 		f.do(&record.Submit{ID: "again", Kind: record.Run, Priority: -1, Retries: 1})
 		f.end("again", record.Failure)
 		f.wait(record.Second / 10)
@@ -530,7 +531,7 @@ func TestNoDetourLeadsToAKeptSlot(t *testing.T) {
 		}
 	})
 	t.Run("a second attempt", func(t *testing.T) {
-		f := withIdleSeat(t, nothing)
+		f := withIdleAllocation(t, nothing)
 		f.submitTaking(hour, &record.Submit{ID: "slow", Priority: 1})
 		if f.state.Worker("w0").Place.CanSpare(&f.wantState("slow", record.Running).Placing, f.now) {
 			t.Error("w0 can spare its slot")
@@ -581,7 +582,7 @@ func TestMemberLeavesAHolderThatKeepsReturningIt(t *testing.T) {
 func TestSeriesTakeTurnsIfTheOnlyFreeSlotIsKept(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 1, 1)
 	f.keepForOtherLoop()
-	f.do(&record.SetQueue{Name: "sim", Rate: &record.Rate{Count: 1000, Period: millisecond, Burst: 1000}}) // so the loop has no seat
+	f.do(&record.SetQueue{Name: "sim", Rate: &record.Rate{Count: 1000, Period: millisecond, Burst: 1000}}) // so the loop has no allocation
 	f.openLoop("l", simulation{members: 1, options: &record.TaskOptions{Queue: "sim"}}, 0)
 	f.takes["l"] = 20 * millisecond
 	f.run(2 * record.Second)

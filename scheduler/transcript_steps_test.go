@@ -52,8 +52,8 @@ func (p *player) showRounds() []string {
 	return out
 }
 
-func (p *player) showSeats() (out []string) {
-	for _, k := range p.s.steps.Open[p.f.words[1]].SlotReservation.Seats {
+func (p *player) showAllocations() (out []string) {
+	for _, k := range p.s.steps.Open[p.f.words[1]].SlotReservation.Allocations {
 		out = append(out, fmt.Sprintf("%s: %d slots against a lower priority, %d against its own", k.Worker, k.Slots, k.Share))
 	}
 	if out == nil {

@@ -242,7 +242,7 @@ func (p *player) do() (out []string) {
 	case "rounds":
 		return p.showRounds()
 	case "seats":
-		return p.showSeats()
+		return p.showAllocations()
 	case "drafts":
 		return p.showDrafts()
 	case "explain":

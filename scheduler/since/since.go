@@ -416,9 +416,9 @@ const (
 	// PlannedEnds is the level from which a loop stores its store interval before a worker leaves
 	// on purpose. See loops/drain.go.
 	PlannedEnds = 11
-	// KeptSeats is the level from which a running loop keeps slots, lays its members out on them, and
-	// stores early to use other ones. See loops/reservation.go.
-	KeptSeats = 11
+	// ReservedSlots is the level from which a running loop keeps slots, lays its members out on
+	// them, and stores early to use other ones. See loops/reservation.go.
+	ReservedSlots = 11
 	// AwaitedStoreIntervals is the level from which the farm waits for the drafts of a silent
 	// worker. See scheduler/loop_interval.go.
 	AwaitedStoreIntervals = 11

@@ -128,8 +128,9 @@ func toBytes(texts []string) (list [][]byte) {
 	return list
 }
 
-// NameOf returns a name such as "Seat.Reserve" for that text, or for the expression (*Seat).Reserve. It reads the function's
-// symbol, because a search among the methods of its type would keep the linker from dropping unused methods.
+// NameOf returns a name such as "Seat.Reserve" for that text, or for the expression
+// (*Allocation).Reserve. It reads the function's symbol, because a search among the methods of its
+// type would keep the linker from dropping unused methods.
 func NameOf(method any) (string, error) {
 	v := reflect.ValueOf(method)
 	if v.Kind() == reflect.String {

@@ -15,12 +15,12 @@ import (
 
 // A review begins with a survey of the workers that suit a loop. It needs no live task of that loop.
 
-// site is a worker on which a loop can have a seat.
+// site is a worker on which a loop can have an allocation.
 type site struct {
-	Seat
+	Allocation
 	placement.Room
 	on        *record.Worker
-	before    Seat
+	before    Allocation
 	members   int  // that it holds
 	drafts    int  // members that cannot move
 	suitsAll  bool // each member can move there
@@ -35,12 +35,12 @@ type Division struct {
 	each    resources.Amounts
 	sites   []*site // by the ID of their worker
 	rivals  []placement.Rival
-	limit   int    // of the concurrency of the loop's parts, or 0
-	strayed bool   // a member of the open store interval is on no site
-	runs    bool   // a connected worker can be running a task of the loop
-	cutOff  bool   // a silent worker has a draft of the loop
-	crowded bool   // the loops with its priority outnumber their slots
-	silent  []Seat // the present seats on the silent workers with drafts
+	limit   int          // of the concurrency of the loop's parts, or 0
+	strayed bool         // a member of the open store interval is on no site
+	runs    bool         // a connected worker can be running a task of the loop
+	cutOff  bool         // a silent worker has a draft of the loop
+	crowded bool         // the loops with its priority outnumber their slots
+	silent  []Allocation // the present allocations on the silent workers with drafts
 }
 
 // probeOf returns a task that asks for the same workers as the first part of a loop.
@@ -67,11 +67,11 @@ func (f *SlotReservations) survey(x *Step, at record.Moment) *Division {
 	}
 	members, drafts := f.countMembers(x)
 	needs, avoided, admits := probe.Needs(), f.Health.Avoided(probe), f.admitsGroup(x, probe)
-	seated := 0
+	allocated := 0
 	for _, w := range f.Workers.List {
 		if w.Silent() { // the farm can wait for it for hours, so its tasks do not count as running
 			d.cutOff = d.cutOff || drafts[w] > 0
-			if before := x.SlotReservation.SeatOn(w.ID); x.HoldsAnchors(at.Level) && drafts[w] > 0 && before.Slots > 0 {
+			if before := x.SlotReservation.AllocationOn(w.ID); x.HoldsAnchors(at.Level) && drafts[w] > 0 && before.Slots > 0 {
 				d.silent = append(d.silent, before)
 			}
 			continue
@@ -82,18 +82,18 @@ func (f *SlotReservations) survey(x *Step, at record.Moment) *Division {
 			d.runs = d.runs || f.startsTaskOf(x, w)
 			continue
 		}
-		site := &site{on: w, before: x.SlotReservation.SeatOn(w.ID), members: members[w], drafts: drafts[w], suitsAll: suitsAll, ceiling: math.MaxInt}
+		site := &site{on: w, before: x.SlotReservation.AllocationOn(w.ID), members: members[w], drafts: drafts[w], suitsAll: suitsAll, ceiling: math.MaxInt}
 		site.Room = w.Place.RoomFor(x.AsTenant(), x.Task.Priority, d.each)
 		if !suitsAll {
 			site.Open = min(site.Open, site.members)
 		}
 		d.runs = d.runs || (site.Vacant > 0 && f.startsTaskOf(x, w))
 		d.sites = append(d.sites, site)
-		seated += site.members
+		allocated += site.members
 	}
 	isInEarlyPause := x.IsPausing() && at.Now < x.Steering.Pause.began+PauseWithSlots
 	d.runs = d.runs || isInEarlyPause
-	d.strayed = x.StoreInterval.IsOpen() && seated < len(x.Group)
+	d.strayed = x.StoreInterval.IsOpen() && allocated < len(x.Group)
 	return d
 }
 
@@ -174,7 +174,7 @@ func (d *Division) sum(of func(*site) int) (total int) {
 	return total
 }
 
-// divide gives a loop its seats.
+// divide gives a loop its allocations.
 func (f *SlotReservations) divide(d *Division, at record.Moment) {
 	x, wanted := d.loop, d.wanted()
 	share := 0
@@ -309,7 +309,7 @@ func (d *Division) fill(share, wanted int) {
 	order := slices.Clone(d.sites)
 	slices.SortStableFunc(order, func(a, b *site) int { return min(b.before.Share, 1) - min(a.before.Share, 1) })
 	for _, s := range order {
-		s.Seat = Seat{Worker: s.on.ID}
+		s.Allocation = Allocation{Worker: s.on.ID}
 	}
 	fillShare(order, share)
 	left := wanted - d.sum(func(s *site) int { return s.Share })
@@ -415,12 +415,12 @@ func (d *Division) slotReservation(at record.Moment) slotReservation {
 		s.anchored = d.limit == 0 && (s.drafts > 0 || awaitsDrafts)
 		s.Slots = max(s.Slots, min(s.drafts, 1))
 		if s.Slots > 0 {
-			h.Seats = append(h.Seats, s.Seat)
+			h.Allocations = append(h.Allocations, s.Allocation)
 		}
 	}
 	if len(d.silent) > 0 {
-		h.Seats = append(h.Seats, d.silent...)
-		slices.SortFunc(h.Seats, func(a, b Seat) int { return cmp.Compare(a.Worker, b.Worker) })
+		h.Allocations = append(h.Allocations, d.silent...)
+		slices.SortFunc(h.Allocations, func(a, b Allocation) int { return cmp.Compare(a.Worker, b.Worker) })
 	}
 	return h
 }
@@ -443,8 +443,8 @@ func (d *Division) mustLeave() bool {
 }
 
 // Members can move only between two store intervals. So each interval begins by giving its members
-// their holders, in proportion to the usable slots of the seats. Most messages go to a neighbour in
-// the group, so each worker gets a block of positions.
+// their holders, in proportion to the usable slots of the allocations. Most messages go to a
+// neighbour in the group, so each worker gets a block of positions.
 //
 // New blocks would move about half of the members whenever a worker comes or goes. So the loop first
 // tries to repair the present layout, which moves only the members that some worker has too many:
@@ -465,13 +465,13 @@ const (
 	// repayingFactor decides when large members are worth moving. The loop must use the new layout at
 	// least so many times as long as the move takes.
 	repayingFactor = 10
-	// A repaired layout has at most maxRunsPerSeat runs of neighbours for each seat, and their mean
-	// length is at least minRun.
-	maxRunsPerSeat = 3
-	minRun         = 4
+	// A repaired layout has at most maxRunsPerAllocation runs of neighbours for each allocation,
+	// and their mean length is at least minRun.
+	maxRunsPerAllocation = 3
+	minRun               = 4
 )
 
-// layout has the index of a seat for each position of a group, or homeless.
+// layout has the index of an allocation for each position of a group, or homeless.
 type layout []int
 
 const homeless = -1
@@ -584,7 +584,7 @@ func (f *SlotReservations) presentLayout(x *Step, sites []*site) layout {
 	}
 	homes := slices.Repeat(layout{homeless}, len(x.Group))
 	for position, name := range x.Group {
-		if i, isSeated := indexes[f.Of(name)]; isSeated {
+		if i, hasAllocation := indexes[f.Of(name)]; hasAllocation {
 			homes[position] = i
 		}
 	}
@@ -621,9 +621,9 @@ func (l layout) repaired(quotas []int) layout {
 }
 
 // isScattered reports whether a layout parts many more neighbours than blocks would.
-func (l layout) isScattered(seats int) bool {
+func (l layout) isScattered(allocations int) bool {
 	runs := len(slices.Compact(slices.Clone(l)))
-	return runs > max(seats, min(maxRunsPerSeat*seats, len(l)/minRun))
+	return runs > max(allocations, min(maxRunsPerAllocation*allocations, len(l)/minRun))
 }
 
 func blocksOf(quotas []int) (homes layout) {
@@ -641,5 +641,5 @@ func (x *Step) beginsDraftOnHolder(t *record.Task, prefer *placement.Preference)
 	if h == nil || prefer.Alone || t.Attempt >= namespaces.MaxStays {
 		return false
 	}
-	return x.SlotReservation.SeatOn(h.ID).Usable > 0 && h.Suits(&t.Placing)
+	return x.SlotReservation.AllocationOn(h.ID).Usable > 0 && h.Suits(&t.Placing)
 }

@@ -15,9 +15,9 @@ import (
 )
 
 // A round ends only when all members have run. If an input of an hour took the slot of one member
-// between two supersteps, the whole loop would wait for that hour. So from the level KeptSeats on,
-// a running loop has a slot reservation: seats on some workers, whose slots and resources the
-// placement keeps for it.
+// between two supersteps, the whole loop would wait for that hour. So from the level ReservedSlots
+// on, a running loop has a slot reservation: allocations on some workers, whose slots and resources
+// the placement keeps for it.
 //
 //	against              the loop keeps
 //	a lower priority     one slot for each member, as far as the workers have slots
@@ -33,9 +33,9 @@ import (
 //
 //	layout.go  a review finds the workers that suit the loop
 //	layout.go   and divides their slots
-//	layout.go  a store interval lays its members out on the seats
+//	layout.go  a store interval lays its members out on the allocations
 //	reservation.go  the anchors outlast all of this
-//	internal/placement        keep.go keeps other tasks from the seats
+//	internal/placement        keep.go keeps other tasks from the allocations
 
 const (
 	// ReviewInterval is the shortest time between two regular reviews of a loop.
@@ -50,14 +50,14 @@ const (
 )
 
 // slotReservation is the stored part of a loop's claim to workers. It is zero below the level
-// KeptSeats.
+// ReservedSlots.
 type slotReservation struct {
 	reviewed  int64 // log time
 	idleSince int64 // of the first review at which the loop ran nothing, or 0
 
-	Priority int32
-	each     resources.Amounts // what a part asks for
-	Seats    []Seat            // by the ID of their worker
+	Priority    int32
+	each        resources.Amounts // what a part asks for
+	Allocations []Allocation      // by the ID of their worker
 
 	mustLeave bool  // other work has its turn in a slot that the store interval needs
 	spreadAt  int64 // log time from which a new layout is worth a store, or 0
@@ -66,8 +66,8 @@ type slotReservation struct {
 	crowdSlots int
 }
 
-// Seat is the part of one worker that a loop keeps.
-type Seat struct {
+// Allocation is the part of one worker that a loop keeps.
+type Allocation struct {
 	Worker   string
 	Slots    int // as in placement.Keep, like share and anchored
 	Share    int
@@ -75,7 +75,9 @@ type Seat struct {
 	Usable   int // slots that no other work uses or waits for
 }
 
-func (h *slotReservation) exists() bool { return h.reviewed != 0 || len(h.Seats) > 0 || h.mustLeave }
+func (h *slotReservation) exists() bool {
+	return h.reviewed != 0 || len(h.Allocations) > 0 || h.mustLeave
+}
 
 // Wish returns the reason why a loop must store its drafts or begin none, or NoCause.
 func (h *slotReservation) Wish(now int64) record.StoreCause {
@@ -88,19 +90,19 @@ func (h *slotReservation) Wish(now int64) record.StoreCause {
 	return record.NoCause
 }
 
-// SeatOn returns the seat on a worker. It is zero if the loop has none there.
-func (h *slotReservation) SeatOn(worker string) Seat {
-	if i, found := slices.BinarySearchFunc(h.Seats, worker, func(s Seat, id string) int { return cmp.Compare(s.Worker, id) }); found {
-		return h.Seats[i]
+// AllocationOn returns the allocation on a worker. It is zero if the loop has none there.
+func (h *slotReservation) AllocationOn(worker string) Allocation {
+	if i, found := slices.BinarySearchFunc(h.Allocations, worker, func(s Allocation, id string) int { return cmp.Compare(s.Worker, id) }); found {
+		return h.Allocations[i]
 	}
-	return Seat{}
+	return Allocation{}
 }
 
 func (h *slotReservation) append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.reviewed), h.idleSince), h.spreadAt)
 	b = record.AppendAmounts(wire.AppendInt(wire.AppendBool(b, h.mustLeave), int64(h.Priority)), h.each)
-	b = wire.AppendUint(b, uint64(len(h.Seats)))
-	for _, s := range h.Seats {
+	b = wire.AppendUint(b, uint64(len(h.Allocations)))
+	for _, s := range h.Allocations {
 		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, s.Worker), uint64(s.Slots)), uint64(s.Share))
 		b = wire.AppendUint(wire.AppendBool(b, s.anchored), uint64(s.Usable))
 	}
@@ -114,7 +116,7 @@ func (h *slotReservation) read(r *wire.Reader) {
 	h.reviewed, h.idleSince, h.spreadAt = r.Int(), r.Int(), r.Int()
 	h.mustLeave, h.Priority, h.each = r.Bool(), int32(r.Int()), record.ReadAmounts(r)
 	for range r.Count() {
-		h.Seats = append(h.Seats, Seat{Worker: r.String(), Slots: int(r.Uint()), Share: int(r.Uint()), anchored: r.Bool(), Usable: int(r.Uint())})
+		h.Allocations = append(h.Allocations, Allocation{Worker: r.String(), Slots: int(r.Uint()), Share: int(r.Uint()), anchored: r.Bool(), Usable: int(r.Uint())})
 	}
 	if len(r.Rest()) > 0 {
 		h.crowded, h.crowdSlots = true, int(r.Uint())
@@ -142,10 +144,10 @@ func (f *SlotReservations) set(x *Step, h slotReservation) {
 	f.keep(x)
 }
 
-// keep tells the placement about the seats of a loop.
+// keep tells the placement about the allocations of a loop.
 func (f *SlotReservations) keep(x *Step) {
 	h := &x.SlotReservation
-	for _, s := range h.Seats {
+	for _, s := range h.Allocations {
 		keep := placement.Keep{Priority: h.Priority, Each: h.each, Slots: s.Slots, Share: s.Share, Anchored: s.anchored}
 		keep.Crowded, keep.CrowdSlots = h.crowded, h.crowdSlots
 		f.Placement.SetKeep(s.Worker, x.AsTenant(), keep)
@@ -175,7 +177,7 @@ func (f *SlotReservations) settingsOf(x *Step) (s placement.Settings) {
 // mayKeep reports whether a loop runs, and waits neither for a person nor for the rate of its queue.
 func (f *SlotReservations) mayKeep(x *Step, at record.Moment) bool {
 	hasEnded := x.Ending || x.Undone || x.HasSucceeded()
-	if at.Level < since.KeptSeats || at.Paused || hasEnded || x.IsStopped() || x.NeedsRepair() {
+	if at.Level < since.ReservedSlots || at.Paused || hasEnded || x.IsStopped() || x.NeedsRepair() {
 		return false
 	}
 	s := f.settingsOf(x)
@@ -197,7 +199,7 @@ func (f *SlotReservations) ReleaseIfHalted(x *Step, at record.Moment) {
 
 // release ends the slot reservation of a loop, with its anchors.
 func (f *SlotReservations) release(x *Step) {
-	for _, s := range x.SlotReservation.Seats {
+	for _, s := range x.SlotReservation.Allocations {
 		f.Placement.SetKeep(s.Worker, x.AsTenant(), placement.Keep{})
 	}
 	x.SlotReservation = slotReservation{}
@@ -226,10 +228,10 @@ func (f *SlotReservations) FollowCommand(c record.Command, at record.Moment) {
 	}
 }
 
-// isUnderWay reports whether a loop has seats, or could get some. The parts of its first round wait
-// like single tasks, so all of them must have started.
+// isUnderWay reports whether a loop has allocations, or could get some. The parts of its first
+// round wait like single tasks, so all of them must have started.
 func (f *SlotReservations) isUnderWay(x *Step) bool {
-	if len(x.SlotReservation.Seats) > 0 || x.StoreInterval.IsIn(record.OnFastPath) {
+	if len(x.SlotReservation.Allocations) > 0 || x.StoreInterval.IsIn(record.OnFastPath) {
 		return true
 	}
 	used := f.Placement.UsedBy(x.AsTenant())
@@ -244,7 +246,7 @@ func (f *SlotReservations) nextReview(x *Step) int64 {
 // ReviewDue reviews the loops whose time has come. It precedes the commands of a log entry, so it
 // never sees a loop in the gap between two supersteps.
 func (f *SlotReservations) ReviewDue(at record.Moment) {
-	if at.Level < since.KeptSeats {
+	if at.Level < since.ReservedSlots {
 		return
 	}
 	for _, x := range f.Steps.Loops {
@@ -266,7 +268,7 @@ func (f *SlotReservations) ReviewDue(at record.Moment) {
 
 // EachDeadline calls next with the log times at which a review could let another task start.
 func (f *SlotReservations) EachDeadline(next func(int64)) {
-	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Seats) > 0 && len(f.Tasks.ByID) > x.Live }
+	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Allocations) > 0 && len(f.Tasks.ByID) > x.Live }
 	if !slices.ContainsFunc(f.Steps.Loops, keepsFromOthers) || !f.Placement.HasRivals() {
 		return
 	}
@@ -283,13 +285,13 @@ func (f *SlotReservations) review(x *Step, at record.Moment) {
 	switch {
 	case d.isWorking():
 		f.divide(d, at)
-	case len(x.SlotReservation.Seats) > 0 && at.Now < idleSince+SlotReservationTimeout:
+	case len(x.SlotReservation.Allocations) > 0 && at.Now < idleSince+SlotReservationTimeout:
 		f.divide(d, at)
 		x.SlotReservation.idleSince = idleSince
 	default:
 		f.keepOnlyAnchors(x, at)
 		x.SlotReservation.mustLeave = x.SlotReservation.mustLeave || x.StoreInterval.IsIn(record.OnFastPath)
-		if x.HoldsAnchors(at.Level) { // its seats are no reason for further patience
+		if x.HoldsAnchors(at.Level) { // its allocations are no reason for further patience
 			x.SlotReservation.idleSince = idleSince
 		}
 	}
@@ -297,7 +299,7 @@ func (f *SlotReservations) review(x *Step, at record.Moment) {
 
 // Guide completes the preference for a candidate. n is its namespace, or nil.
 func (f *SlotReservations) Guide(t *record.Task, n *record.Namespace, prefer *placement.Preference) {
-	if f.Counters.Level < since.KeptSeats || len(f.Steps.Loops) == 0 {
+	if f.Counters.Level < since.ReservedSlots || len(f.Steps.Loops) == 0 {
 		return
 	}
 	prefer.Loop = f.Steps.lenderOf(t, n)
@@ -336,26 +338,26 @@ func (x *Step) HoldsAnchors(level uint64) bool {
 	return level >= since.FirmAnchors && x.StoreInterval.CanBeLost()
 }
 
-// anchor adds an anchor to the seat on a worker, which it creates if necessary.
+// anchor adds an anchor to the allocation on a worker, which it creates if necessary.
 func (h *slotReservation) anchor(x *Step, worker string) {
-	if len(h.Seats) == 0 {
+	if len(h.Allocations) == 0 {
 		h.Priority, h.each = x.Task.Priority, x.Task.Options.Requires.ForPlacement().Amounts
 	}
-	i, found := slices.BinarySearchFunc(h.Seats, worker, func(s Seat, id string) int { return cmp.Compare(s.Worker, id) })
+	i, found := slices.BinarySearchFunc(h.Allocations, worker, func(s Allocation, id string) int { return cmp.Compare(s.Worker, id) })
 	if !found {
-		h.Seats = slices.Insert(h.Seats, i, Seat{Worker: worker})
+		h.Allocations = slices.Insert(h.Allocations, i, Allocation{Worker: worker})
 	}
-	h.Seats[i].anchored, h.Seats[i].Slots = true, max(h.Seats[i].Slots, 1)
+	h.Allocations[i].anchored, h.Allocations[i].Slots = true, max(h.Allocations[i].Slots, 1)
 }
 
 func (h *slotReservation) clone() slotReservation {
 	c := *h
-	c.Seats = slices.Clone(h.Seats)
+	c.Allocations = slices.Clone(h.Allocations)
 	return c
 }
 
 // anchorDrafts completes a new slot reservation of a loop, whatever has decided about its other
-// seats.
+// allocations.
 func (f *SlotReservations) anchorDrafts(x *Step, h *slotReservation) {
 	if !x.HoldsAnchors(f.Counters.Level) {
 		return
@@ -374,7 +376,7 @@ func (f *SlotReservations) FollowAssignment(t *record.Task) {
 	if x == nil || t.State != record.Running || !x.HoldsAnchors(f.Counters.Level) {
 		return
 	}
-	if x.SlotReservation.SeatOn(t.Worker).anchored {
+	if x.SlotReservation.AllocationOn(t.Worker).anchored {
 		return
 	}
 	f.set(x, x.SlotReservation.clone())
@@ -382,13 +384,13 @@ func (f *SlotReservations) FollowAssignment(t *record.Task) {
 
 // liftAnchors ends the anchors of a loop whose store interval has ended.
 func (f *SlotReservations) liftAnchors(x *Step, at record.Moment) {
-	isAnchored := func(s Seat) bool { return s.anchored }
-	if at.Level < since.FirmAnchors || x.StoreInterval.CanBeLost() || !slices.ContainsFunc(x.SlotReservation.Seats, isAnchored) {
+	isAnchored := func(s Allocation) bool { return s.anchored }
+	if at.Level < since.FirmAnchors || x.StoreInterval.CanBeLost() || !slices.ContainsFunc(x.SlotReservation.Allocations, isAnchored) {
 		return
 	}
 	h := x.SlotReservation.clone()
-	for i := range h.Seats {
-		h.Seats[i].anchored = false
+	for i := range h.Allocations {
+		h.Allocations[i].anchored = false
 	}
 	f.set(x, h)
 }
@@ -406,8 +408,8 @@ func (f *SlotReservations) awaitsResumption(x *Step) bool {
 	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(record.OnFastPath)
 }
 
-// keepOnlyAnchors gives up all other seats of a loop. No share then decides when the loop must leave, so
-// it leaves for any waiting task that has at least its priority.
+// keepOnlyAnchors gives up all other allocations of a loop. No share then decides when the loop
+// must leave, so it leaves for any waiting task that has at least its priority.
 func (f *SlotReservations) keepOnlyAnchors(x *Step, at record.Moment) {
 	f.set(x, slotReservation{reviewed: at.Now})
 	x.SlotReservation.mustLeave = f.anchorsHinderRival(x)
@@ -421,14 +423,14 @@ func (f *SlotReservations) anchorsHinderRival(x *Step) bool {
 	keep := placement.Keep{Priority: x.SlotReservation.Priority, Each: x.SlotReservation.each}
 	for _, r := range f.Placement.Rivals(x.Task.Priority, 1) {
 		t := r.First.Owner.(*record.Task)
-		hinders := func(s Seat) bool {
+		hinders := func(s Allocation) bool {
 			w := f.Workers.Get(s.Worker)
 			if !s.anchored || w == nil || !w.Place.Suits(r.First) {
 				return false
 			}
 			return t.Suspect(f.Counters.Level) || w.Place.AwaitsAnchor(r.First, x.AsTenant(), keep)
 		}
-		if t.Tenant() != x.AsTenant() && slices.ContainsFunc(x.SlotReservation.Seats, hinders) {
+		if t.Tenant() != x.AsTenant() && slices.ContainsFunc(x.SlotReservation.Allocations, hinders) {
 			return true
 		}
 	}
@@ -463,7 +465,7 @@ func (f *SlotReservations) KeepsLimitFrom(t *record.Task) (keeps bool) {
 	for _, x := range f.Steps.Loops {
 		o := x.Task.Options
 		sharesLimit := t.Placing.SharesLimitWith(o.QueueName(), o.Key) || t.Placing.SharesLimitWith(record.DefaultQueue, "")
-		if !sharesLimit || !x.HoldsAnchors(f.Counters.Level) || len(x.SlotReservation.Seats) == 0 {
+		if !sharesLimit || !x.HoldsAnchors(f.Counters.Level) || len(x.SlotReservation.Allocations) == 0 {
 			continue
 		}
 		keeps = true

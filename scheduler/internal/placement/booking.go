@@ -35,7 +35,7 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 		b.Worker.count(b.Task, 1)
 	}
 	if !b.Shared || p.exact { // Busy may have changed
-		b.Worker.updateSeats()
+		b.Worker.updateMemberships()
 	}
 }
 
@@ -60,7 +60,7 @@ func (p *Placement) Release(b Booking, served uint64) {
 	if !b.Shared {
 		b.Worker.count(b.Task, -1)
 	}
-	b.Worker.updateSeats()
+	b.Worker.updateMemberships()
 	p.recordGain(b.Worker)
 	if !b.Shared || p.exact { // the worker may have stopped being Exclusive
 		p.updateGroups(b.Worker)

@@ -11,8 +11,8 @@
 //	Leave     the task has ended
 //
 // worker.go decides whether a task fits on a worker, and booking.go counts what attempts use.
-// group.go keeps the workers in groups by the needs that they satisfy, and seat.go finds the best
-// one of a group. avoid.go keeps tasks from the workers on which they fail, and spare.go finds
+// group.go keeps the workers in groups by the needs that they satisfy, and membership.go finds the
+// best one of a group. avoid.go keeps tasks from the workers on which they fail, and spare.go finds
 // capacity that no candidate wants. pool.go gives some tasks slots of their own, and keep.go keeps
 // slots for the loops that have no task between two supersteps. keep_anchor.go protects their
 // unsaved work, and divides a worker between loops and other tasks.

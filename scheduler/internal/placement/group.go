@@ -24,12 +24,12 @@ const maxSpareSets = 16
 
 // workerGroup is a set of workers that satisfy the same sets of needs. No two groups have the same workers and pool.
 type workerGroup struct {
-	pool      Pool             // of all its sets
-	workers   []*Worker        // by ID
-	open      heap.Heap[*seat] // see seat.go
-	takers    int              // workers that accept tasks, now or when they have a free slot
-	reserved  [classes]int     // reserved workers
-	index     *index           // can be nil
+	pool      Pool                   // of all its sets
+	workers   []*Worker              // by ID
+	open      heap.Heap[*membership] // see membership.go
+	takers    int                    // workers that accept tasks, now or when they have a free slot
+	reserved  [classes]int           // reserved workers
+	index     *index                 // can be nil
 	sets      []*needsSet
 	ready     heap.Heap[*subqueue]
 	turns     heap.Heap[byTurn[*subqueue]]
@@ -143,7 +143,7 @@ func (p *Placement) leaveGroup(set *needsSet) {
 	}
 	p.groups = without(p.groups, g)
 	for _, w := range g.workers {
-		w.seats = without(w.seats, w.seatIn(g))
+		w.memberships = without(w.memberships, w.membershipIn(g))
 	}
 }
 
@@ -168,8 +168,8 @@ func (p *Placement) joinGroups(w *Worker) {
 // leaveGroups takes a worker out of its groups, and merges each of them with a group that differed from it
 // only in this worker.
 func (p *Placement) leaveGroups(w *Worker) {
-	for len(w.seats) > 0 {
-		g := w.seats[0].group
+	for len(w.memberships) > 0 {
+		g := w.memberships[0].group
 		g.remove(w)
 		i := slices.IndexFunc(p.groups, func(o *workerGroup) bool { return o != g && o.is(g.workers, g.pool) })
 		if i < 0 {
@@ -193,7 +193,7 @@ func (p *Placement) reopenGroups() {
 
 // updateGroups returns the groups of a worker to their heap if the worker has capacity now.
 func (p *Placement) updateGroups(w *Worker) {
-	for _, m := range w.seats {
+	for _, m := range w.memberships {
 		if g := m.group; g.full && w.hasCapacityIn(g.pool) {
 			g.full = false
 			p.updateGroup(g)

@@ -84,7 +84,7 @@ func (g *workerGroup) openIndex() *index {
 		}
 		x := &index{workers: g.workers, nodes: slices.Repeat([]node{noNode}, 2*leaves)}
 		for i, w := range g.workers {
-			x.nodes[leaves+i], w.seatIn(g).position = w.node(), int32(i)
+			x.nodes[leaves+i], w.membershipIn(g).position = w.node(), int32(i)
 		}
 		for i := leaves - 1; i > 0; i-- {
 			x.nodes[i] = x.merged(i)
@@ -114,7 +114,7 @@ func (x *index) merged(i int) node {
 const minUnused = 64
 
 // updateIndex follows a change of the worker. It drops an index whose updates have cost more than a new one.
-func (m *seat) updateIndex() {
+func (m *membership) updateIndex() {
 	x := m.group.index
 	x.unused++
 	if x.unused > max(minUnused, len(x.workers)) {

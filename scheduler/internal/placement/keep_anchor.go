@@ -123,7 +123,7 @@ func (w *Worker) takenFromGuests(priority int32, lender Loop) occupancy {
 		return o
 	}
 	for _, k := range w.tenants() {
-		if k.isInCrowd(priority) || k.Slots == 0 { // a member can run where it has no seat
+		if k.isInCrowd(priority) || k.Slots == 0 { // a member can run where it has no allocation
 			idle -= k.used
 		}
 	}

@@ -99,7 +99,7 @@ func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worke
 		}
 		return value == highest && w.ID < best.ID
 	}
-	heap.Walk(g.open, func(m *seat) bool {
+	heap.Walk(g.open, func(m *membership) bool {
 		w := m.Worker
 		value := -w.load
 		if !prefer.Alone {

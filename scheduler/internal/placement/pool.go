@@ -119,7 +119,7 @@ func (g *workerGroup) keeps(holder, best *Worker) bool {
 
 // WaitingFor returns the next candidate of each subqueue that lacks only a slot of the pool, and could run on the worker.
 func (w *Worker) WaitingFor(o Pool) (list []*Task) {
-	for _, m := range w.seats {
+	for _, m := range w.memberships {
 		if m.group.pool != o {
 			continue
 		}

@@ -115,7 +115,7 @@ func (p *Placement) reserve(t *Task, w *Worker) {
 	p.reserved[sub.requirement.class]++
 	sub.reserves, w.reserved = true, sub.requirement
 	w.sum.Add(sub.requirement.Amounts)
-	w.updateSeats()
+	w.updateMemberships()
 	p.keepPlaces(sub, k, 1)
 }
 

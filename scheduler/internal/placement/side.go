@@ -143,7 +143,7 @@ func (w *Worker) OwesSlot(booked *Task, priority int32) bool {
 	hasTurn := func(sub *subqueue) bool {
 		return sub.best().Task.priority >= priority && (own.owesSide(sub.share) || own.owesOwner(sub.share))
 	}
-	for _, m := range w.seats {
+	for _, m := range w.memberships {
 		g := m.group
 		if g.pool != booked.Pool() {
 			continue

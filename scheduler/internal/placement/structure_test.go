@@ -91,7 +91,7 @@ func checkGroups(p *Placement) error {
 		if sets[g] != len(g.sets) || len(g.sets) == 0 || slices.ContainsFunc(p.groups[:i], func(o *workerGroup) bool { return slices.Equal(o.workers, g.workers) }) {
 			return fmt.Errorf("worker group %d has %d sets of needs, counted %d, or exists twice", i, sets[g], len(g.sets))
 		}
-		if !ordered(g.open) || slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.hasCapacity() && !slices.Contains(g.open, w.seatIn(g)) }) {
+		if !ordered(g.open) || slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.hasCapacity() && !slices.Contains(g.open, w.membershipIn(g)) }) {
 			return fmt.Errorf("the workers with room of group %d are out of order or incomplete", i)
 		}
 		if g.full && slices.ContainsFunc(g.workers, (*Worker).hasCapacity) {

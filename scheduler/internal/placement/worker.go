@@ -29,7 +29,7 @@ type Worker struct {
 	requirements int           // booked attempts with a requirement
 	reserved     *requirement  // see reserve.go
 	load         int           // booked slots, including those in advance
-	seats        []*seat       // one for each group to which it belongs
+	memberships  []*membership // one for each group to which it belongs
 	marks        []Mark        // see avoid.go
 	hasHandlers  bool          // offers handlers, so it runs no cells
 
@@ -176,7 +176,7 @@ func (p *Placement) SetOffer(w *Worker, o Offer) {
 
 // updateWorker follows a change that may have given a worker capacity.
 func (p *Placement) updateWorker(w *Worker) {
-	w.updateSeats()
+	w.updateMemberships()
 	p.updateGroups(w)
 	p.recordGain(w)
 }

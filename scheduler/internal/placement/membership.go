@@ -12,8 +12,8 @@ import (
 // does not depend on their number. It may also contain workers that have lost their capacity through
 // Exclusive or StopAhead. They leave it when they reach its top.
 
-// seat is the place of a worker in one group.
-type seat struct {
+// membership is the place of a worker in one group.
+type membership struct {
 	*Worker
 	group       *workerGroup
 	taker       bool          // the worker counts in group.takers
@@ -22,7 +22,7 @@ type seat struct {
 	heapIndex   heap.Position // in group.open
 }
 
-func (m *seat) Before(o *seat) bool { return m.isFreerThan(o.Worker, m.group.pool) }
+func (m *membership) Before(o *membership) bool { return m.isFreerThan(o.Worker, m.group.pool) }
 
 // isFreerThan orders workers by their free slots in a pool, the most first, and then by ID.
 func (w *Worker) isFreerThan(o *Worker, pool Pool) bool {
@@ -32,10 +32,10 @@ func (w *Worker) isFreerThan(o *Worker, pool Pool) bool {
 	return w.ID < o.ID
 }
 
-func (m *seat) Position() *heap.Position { return &m.heapIndex }
+func (m *membership) Position() *heap.Position { return &m.heapIndex }
 
-// set updates the group of a seat.
-func (m *seat) set(takes, hasCapacity bool, reserved *requirement) {
+// set updates the group of a membership.
+func (m *membership) set(takes, hasCapacity bool, reserved *requirement) {
 	if m.reservation != nil {
 		m.group.reserved[m.reservation.class]--
 	}
@@ -53,23 +53,23 @@ func (m *seat) set(takes, hasCapacity bool, reserved *requirement) {
 	heap.Update(&m.group.open, m, hasCapacity)
 }
 
-func (m *seat) update() {
+func (m *membership) update() {
 	m.set(m.takes(), m.hasCapacityIn(m.group.pool), m.reserved)
 	if m.group.index != nil {
 		m.updateIndex()
 	}
 }
 
-// updateSeats must follow each change of a worker's load or capacity.
-func (w *Worker) updateSeats() {
-	for _, m := range w.seats {
+// updateMemberships must follow each change of a worker's load or capacity.
+func (w *Worker) updateMemberships() {
+	for _, m := range w.memberships {
 		m.update()
 	}
 }
 
-// seatIn returns the place of the worker in a group, or nil.
-func (w *Worker) seatIn(g *workerGroup) *seat {
-	for _, m := range w.seats {
+// membershipIn returns the place of the worker in a group, or nil.
+func (w *Worker) membershipIn(g *workerGroup) *membership {
+	for _, m := range w.memberships {
 		if m.group == g {
 			return m
 		}
@@ -85,21 +85,21 @@ func indexOf(list []*Worker, w *Worker) (int, bool) {
 func (g *workerGroup) add(w *Worker) {
 	i, _ := indexOf(g.workers, w)
 	g.workers, g.index = slices.Insert(g.workers, i, w), nil
-	m := &seat{Worker: w, group: g}
-	w.seats = append(w.seats, m)
+	m := &membership{Worker: w, group: g}
+	w.memberships = append(w.memberships, m)
 	m.update()
 }
 
 func (g *workerGroup) remove(w *Worker) {
 	i, _ := indexOf(g.workers, w)
 	g.workers, g.index = slices.Delete(g.workers, i, i+1), nil
-	m := w.seatIn(g)
-	w.seats = without(w.seats, m)
+	m := w.membershipIn(g)
+	w.memberships = without(w.memberships, m)
 	m.set(false, false, nil)
 }
 
 // has reports whether a worker belongs to the group.
-func (g *workerGroup) has(w *Worker) bool { return w.seatIn(g) != nil }
+func (g *workerGroup) has(w *Worker) bool { return w.membershipIn(g) != nil }
 
 // freest returns the worker with the most free slots among those that have capacity, or nil.
 func (g *workerGroup) freest() *Worker {
