@@ -143,10 +143,10 @@ func (s *State) followUp() bool {
 	case len(s.dependencies.Ended) > 0:
 		t := active.TakeFirst(&s.dependencies.Ended)
 		s.updateDependents(active.PendingEvent{Name: t.ID, UpTo: s.Order, State: endState(t)})
-	case len(s.pending.Followed.List) > 0 && s.mayReleaseLatecomer():
-		s.releaseLatecomer(s.pending.Followed.Pop().Name)
-	case len(s.latecomers.Changed) > 0:
-		s.releaseLatecomer(active.TakeFirst(&s.latecomers.Changed))
+	case len(s.pending.Followed.List) > 0 && s.mayReleaseDeferredTask():
+		s.releaseDeferredTask(s.pending.Followed.Pop().Name)
+	case len(s.deferredTasks.Changed) > 0:
+		s.releaseDeferredTask(active.TakeFirst(&s.deferredTasks.Changed))
 	case len(s.steps.Pending) > 0:
 		s.advanceStep(active.TakeFirst(&s.steps.Pending))
 	case len(s.workerless) > 0:
@@ -280,7 +280,7 @@ func (s *State) takePlaces(t *record.Task) {
 func (s *State) joinLines(t *record.Task) {
 	if s.Level >= since.RequestedStores && s.steps.KeepsOut(t, s.Level) { // it has been stranded, or has stood aside
 		s.leavePlaces(t)
-		s.waitAsLatecomer(t, t.Order)
+		s.deferTask(t, t.Order)
 		return
 	}
 	had := t.Places
@@ -317,7 +317,7 @@ func (s *State) leaveLines(t *record.Task, places []*record.Namespace) {
 		n.Remove(t)
 	}
 	for _, n := range places {
-		s.latecomers.MarkChanged(n.Name) // the messages behind a cell that has left are not due
+		s.deferredTasks.MarkChanged(n.Name) // the messages behind a cell that has left are not due
 		s.enqueueNamespace(n)
 		s.removeIfUnused(n)
 	}

@@ -35,7 +35,7 @@
 //	deadlines         the tasks that have a deadline
 //	dependencies      the tasks that wait for others
 //	blocked           the tasks that wait for a change of a namespace
-//	latecomers        the tasks that wait behind withheld messages, or for the store of an interval
+//	deferredTasks     the tasks that wait behind withheld messages, or for the store of an interval
 //	messages          the waiting messages and timers of methods, by namespace
 //	otherTimers       the other delayed tasks, and the messages of cells to their own namespace
 //	pulled            the tasks that a waiting call takes out of a backlog

@@ -92,7 +92,7 @@ func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
 	for _, name := range x.Group {
 		holder := s.holders.Of(name)
 		switch {
-		case s.steps.HasOtherWork(x, name, &s.namespaces, &s.latecomers):
+		case s.steps.HasOtherWork(x, name, &s.namespaces, &s.deferredTasks):
 			return record.ByOtherWork
 		case s.DeploymentOf(name) != nil:
 			return record.ByDeployment
@@ -384,7 +384,7 @@ func (s *State) releaseMembers(x *loops.Step) {
 	x.StoreInterval.Drafts = nil
 	for _, name := range x.Group {
 		delete(s.steps.Members, name)
-		s.latecomers.MarkChanged(name)
+		s.deferredTasks.MarkChanged(name)
 		if n := s.namespaces.Get(name); n != nil {
 			s.removeIfUnused(n)
 		}

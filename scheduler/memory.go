@@ -118,7 +118,7 @@ func (s *State) changeNeedsMemory(c *record.Submit) bool {
 		if n == nil {
 			return true
 		}
-		return len(n.Tasks)+len(s.latecomers.ByLine[name]) > 0 && s.reserveIsUsed()
+		return len(n.Tasks)+len(s.deferredTasks.ByLine[name]) > 0 && s.reserveIsUsed()
 	}
 	if c.Namespace != "" && stays(c.Namespace) {
 		return true

@@ -30,8 +30,8 @@ func (s *State) WaitsFor(t *record.Task) string {
 		return "the commit of its client, for which it holds its namespaces"
 	case t.IsWithheld():
 		return s.steps.DescribeWithheld(t)
-	case t.IsLatecomer():
-		return s.latecomers.DescribeLatecomer(t, &s.steps)
+	case t.IsDeferredTask():
+		return s.deferredTasks.DescribeDeferredTask(t, &s.steps)
 	case t.Awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.Tie().Request
 	case t.Awaiting && s.Pipelines.StageOf(t) != nil:

@@ -75,7 +75,7 @@ type State struct {
 	holders          loops.DraftHolders
 	slotReservations loops.SlotReservations
 	cutter           loops.RoundCutter
-	latecomers       loops.Latecomers
+	deferredTasks    loops.DeferredTasks
 	gate             loops.GroupGate
 	workers          workers.List
 	health           workers.Health
@@ -231,32 +231,32 @@ func emptyState(rec record.Records) *State {
 	p := placement.New(queueRecords{rec})
 	store := blobs.NewBlobStore(rec)
 	s := &State{
-		rec:          rec,
-		pending:      active.NewPendingChanges(rec),
-		uniqueKeys:   active.UniqueKeys{Rec: rec},
-		blobs:        store,
-		namespaces:   namespaces.NewNamespaceStore(rec, store.Chunks),
-		access:       access.NewAccessControl(rec),
-		checkpoints:  blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
-		schedules:    active.ScheduleList{Rec: rec, ByName: map[string]*record.Schedule{}},
-		deployments:  active.DeploymentList{Rec: rec},
-		steps:        loops.Store{Rec: rec, Open: map[string]*loops.Step{}, Members: map[string]*loops.Step{}, PartsIn: map[string]int{}},
-		latecomers:   loops.NewLatecomers(),
-		otherTimers:  active.OtherTimers{},
-		messages:     active.MessageList{},
-		dependencies: active.NewDependencies(),
-		blocked:      active.NewBlockedTasks(),
-		unfinished:   active.UnfinishedTasks{Rec: rec},
-		workers:      workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
-		health:       workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.Doubt{}, Streaks: map[*record.Worker][]*workers.Streak{}},
-		queues:       active.QueueList{Placement: p},
-		placement:    p,
-		pulled:       map[*record.Namespace]*record.Task{},
-		tasks:        active.TaskTable{Rec: rec, ByID: map[string]*record.Task{}},
-		live:         active.LiveList{Folds: map[string]int{}, Descendants: map[string]int{}, ByAuthor: map[string]int{}},
-		jobs:         active.JobTable{Rec: rec, Open: map[string]*record.Job{}},
-		unfolded:     map[string]bool{},
-		folding:      map[string]bool{},
+		rec:           rec,
+		pending:       active.NewPendingChanges(rec),
+		uniqueKeys:    active.UniqueKeys{Rec: rec},
+		blobs:         store,
+		namespaces:    namespaces.NewNamespaceStore(rec, store.Chunks),
+		access:        access.NewAccessControl(rec),
+		checkpoints:   blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
+		schedules:     active.ScheduleList{Rec: rec, ByName: map[string]*record.Schedule{}},
+		deployments:   active.DeploymentList{Rec: rec},
+		steps:         loops.Store{Rec: rec, Open: map[string]*loops.Step{}, Members: map[string]*loops.Step{}, PartsIn: map[string]int{}},
+		deferredTasks: loops.NewDeferredTasks(),
+		otherTimers:   active.OtherTimers{},
+		messages:      active.MessageList{},
+		dependencies:  active.NewDependencies(),
+		blocked:       active.NewBlockedTasks(),
+		unfinished:    active.UnfinishedTasks{Rec: rec},
+		workers:       workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
+		health:        workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.Doubt{}, Streaks: map[*record.Worker][]*workers.Streak{}},
+		queues:        active.QueueList{Placement: p},
+		placement:     p,
+		pulled:        map[*record.Namespace]*record.Task{},
+		tasks:         active.TaskTable{Rec: rec, ByID: map[string]*record.Task{}},
+		live:          active.LiveList{Folds: map[string]int{}, Descendants: map[string]int{}, ByAuthor: map[string]int{}},
+		jobs:          active.JobTable{Rec: rec, Open: map[string]*record.Job{}},
+		unfolded:      map[string]bool{},
+		folding:       map[string]bool{},
 	}
 	s.health.Machines = workers.Machines{Workers: &s.workers, Level: &s.Level, Marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.Files = &s.blobs.Files
@@ -268,7 +268,7 @@ func emptyState(rec record.Records) *State {
 	s.retention = retention.NewRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.Steps, s.retention.Deployments = &s.steps, &s.deployments
 	s.steps.Steered = map[string]*loops.Step{}
-	s.gate = loops.GroupGate{Steps: &s.steps, Namespaces: &s.namespaces, Latecomers: &s.latecomers, Blocked: &s.blocked, Live: &s.live}
+	s.gate = loops.GroupGate{Steps: &s.steps, Namespaces: &s.namespaces, DeferredTasks: &s.deferredTasks, Blocked: &s.blocked, Live: &s.live}
 	s.holders = loops.DraftHolders{Steps: &s.steps, Workers: &s.workers, Namespaces: &s.namespaces, Tasks: s.tasks, Full: &s.full}
 	s.slotReservations = loops.SlotReservations{DraftHolders: &s.holders, Placement: p, Tokens: &s.access.Tokens, Health: &s.health,
 		Deployments: &s.deployments, Counters: &s.Counters}
@@ -342,10 +342,10 @@ func (s *State) loadTask(t *record.Task) error {
 		}
 	case t.IsWithheld():
 		s.withhold(s.steps.Of(t), t)
-	case t.IsLatecomer():
+	case t.IsDeferredTask():
 		t.Awaiting = true
 		s.namespaces.CountAwaiting(t, 1)
-		s.latecomers.Add(t)
+		s.deferredTasks.Add(t)
 		s.steps.CountLatePart(t, 1)
 	case t.Awaits() != nil:
 		s.startWaiting(t)

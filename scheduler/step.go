@@ -94,7 +94,7 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 			x.FollowMessage(t, s.Level)
 			s.holders.StoreBeforePausedMessage(x, t, s.Level)
 			x.CountFastPathSupersteps(t, parent)
-			s.latecomers.KeepOrderOfSending(t, &s.steps)
+			s.deferredTasks.KeepOrderOfSending(t, &s.steps)
 		}
 	case parent != nil && parent.Link() == nil && s.Level >= since.RecordedSteps:
 		mayBePart := parent.Parent == "" && parent.Namespace != ""

@@ -63,7 +63,7 @@ func (s *State) withhold(x *loops.Step, t *record.Task) {
 	t.Link().Phase, t.Awaiting = record.Withheld, true
 	s.namespaces.CountAwaiting(t, 1)
 	gate := x.GateOf(t)
-	f := &s.latecomers
+	f := &s.deferredTasks
 	if x.Held[gate] == nil {
 		x.Held[gate] = &heap.Heap[loops.HeldMessage]{}
 		if !x.IsLoop() {
@@ -96,10 +96,10 @@ func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *b
 		"spread them over more receivers or rounds, or join them", record.MaxNamespaceQueue, c.Namespace)
 }
 
-// admit queues a withheld message behind all other tasks, or makes it a latecomer. In a plain step,
-// its place is then its Order. That differs from StepLink.Sent after a retry or a dependency, and
-// only the Order puts it behind the parts of all messages that it must follow. A loop admits its
-// messages in their order, so each gets the last place.
+// admit queues a withheld message behind all other tasks, or makes it a deferred task. In a plain
+// step, its place is then its Order. That differs from StepLink.Sent after a retry or a dependency,
+// and only the Order puts it behind the parts of all messages that it must follow. A loop admits
+// its messages in their order, so each gets the last place.
 func (s *State) admit(t *record.Task) {
 	s.entry.Spend(record.Stepping, t)
 	place := t.Order
@@ -111,12 +111,12 @@ func (s *State) admit(t *record.Task) {
 		return
 	}
 	s.Order = max(s.Order, place)
-	s.latecomers.LeaveGate(t, &s.steps)
+	s.deferredTasks.LeaveGate(t, &s.steps)
 	s.follow(t, place)
-	s.latecomers.MarkChanged(t.Namespace) // the due message ahead of its place may have been itself
+	s.deferredTasks.MarkChanged(t.Namespace) // the due message ahead of its place may have been itself
 }
 
-// endWithholding queues a withheld message or a latecomer behind all other tasks.
+// endWithholding queues a withheld message or a deferred task behind all other tasks.
 func (s *State) endWithholding(t *record.Task) {
 	s.stopWaiting(t)
 	s.renew(t)
@@ -162,9 +162,9 @@ func (s *State) admitSuperstep(x *loops.Step) {
 // withholdAgain takes the messages of a loop out of the line of a namespace, because an earlier one has failed.
 func (s *State) withholdAgain(x *loops.Step, name string) {
 	isOther := func(t *record.Task) bool { return s.steps.Of(t) != x || t.IsPart() || t.Namespace != name }
-	for _, t := range slices.DeleteFunc(slices.Clone(s.latecomers.ByLine[name]), isOther) {
+	for _, t := range slices.DeleteFunc(slices.Clone(s.deferredTasks.ByLine[name]), isOther) {
 		s.entry.Spend(record.Stepping, t)
-		s.latecomers.Remove(t)
+		s.deferredTasks.Remove(t)
 		s.namespaces.CountAwaiting(t, -1)
 		x.Admitted--
 		s.withhold(x, t)
@@ -199,9 +199,10 @@ func (s *State) withholdAgain(x *loops.Step, name string) {
 	s.removeIfUnused(n)
 }
 
-// mustFollow reports whether a task with the given place would pass a message, a latecomer, a round or a store.
+// mustFollow reports whether a task with the given place would pass a message, a deferred task, a
+// round or a store.
 func (s *State) mustFollow(t *record.Task, place uint64) bool {
-	f := &s.latecomers
+	f := &s.deferredTasks
 	switch {
 	case s.steps.StoreIntervalBefore(t) != nil, s.steps.RoundBefore(t) != nil:
 		return true
@@ -218,7 +219,7 @@ func (s *State) mustFollow(t *record.Task, place uint64) bool {
 
 // hasDueMessage reports whether a plain step withholds a due message to a namespace before a place.
 func (s *State) hasDueMessage(name string, place uint64) bool {
-	return slices.ContainsFunc(s.latecomers.Gates[name], func(x *loops.Step) bool {
+	return slices.ContainsFunc(s.deferredTasks.Gates[name], func(x *loops.Step) bool {
 		position := x.Positions[name]
 		if x.FirstHeld(position).Link().Sent >= place {
 			return false
@@ -229,11 +230,12 @@ func (s *State) hasDueMessage(name string, place uint64) bool {
 	})
 }
 
-// arrive queues a task that enters its lines for the first time, or makes it a latecomer. A fold task
-// follows only a store and other fold tasks, because divideFold puts them into their order.
+// arrive queues a task that enters its lines for the first time, or makes it a deferred task. A
+// fold task follows only a store and other fold tasks, because divideFold puts them into their
+// order.
 func (s *State) arrive(t *record.Task) {
 	place := s.steps.PlaceOf(t)
-	follows := s.latecomers.HasFoldFor(t)
+	follows := s.deferredTasks.HasFoldFor(t)
 	if t.FoldOf == "" {
 		follows = s.mustFollow(t, place)
 	}
@@ -241,36 +243,36 @@ func (s *State) arrive(t *record.Task) {
 		s.enqueue(t)
 		return
 	}
-	s.waitAsLatecomer(t, place)
+	s.deferTask(t, place)
 }
 
-// waitAsLatecomer makes a latecomer of a queued task that waits nowhere else.
-func (s *State) waitAsLatecomer(t *record.Task, place uint64) {
+// deferTask makes a deferred task of a queued task that waits nowhere else.
+func (s *State) deferTask(t *record.Task, place uint64) {
 	t.Awaiting = true
 	s.namespaces.CountAwaiting(t, 1)
 	s.follow(t, place)
 }
 
-// follow makes a latecomer of a task that is counted as awaiting.
+// follow makes a deferred task of a task that is counted as awaiting.
 func (s *State) follow(t *record.Task, place uint64) {
 	if t.EnsureOptions().Sending == nil {
 		t.Options.Sending = &record.Sending{}
 	}
 	t.Options.Sending.Place = place
-	s.latecomers.Add(t)
+	s.deferredTasks.Add(t)
 	s.steps.CountLatePart(t, 1)
 	s.steps.StepEvent(t, s.Clock)
 	s.touch(t)
 }
 
-// releaseLatecomer lets the first latecomer for a line enter its lines, if it has its turn. Beyond the
-// portion, it leaves that to a later entry.
-func (s *State) releaseLatecomer(name string) {
-	list := s.latecomers.ByLine[name]
+// releaseDeferredTask lets the first deferred task for a line enter its lines, if it has its turn.
+// Beyond the portion, it leaves that to a later entry.
+func (s *State) releaseDeferredTask(name string) {
+	list := s.deferredTasks.ByLine[name]
 	if len(list) == 0 || s.mustFollow(list[0], list[0].Sending().Place) {
 		return
 	}
-	if !s.mayReleaseLatecomer() {
+	if !s.mayReleaseDeferredTask() {
 		if !s.pending.Followed.Has(name) {
 			s.pending.Followed.Push(active.PendingEvent{Name: name})
 		}
@@ -282,4 +284,4 @@ func (s *State) releaseLatecomer(name string) {
 	s.steps.StepEvent(t, s.Clock)
 }
 
-func (s *State) mayReleaseLatecomer() bool { return s.mayDo(record.Stepping) && !s.pause.on }
+func (s *State) mayReleaseDeferredTask() bool { return s.mayDo(record.Stepping) && !s.pause.on }

@@ -50,7 +50,7 @@ func (s *State) loopState(x *loops.Step) record.TaskState {
 	}
 	canRun := func(e active.LiveEntry) bool {
 		t := e.Task
-		return s.steps.Of(t) == x && (!t.Awaiting || t.IsLatecomer()) && !t.Blocked()
+		return s.steps.Of(t) == x && (!t.Awaiting || t.IsDeferredTask()) && !t.Blocked()
 	}
 	if x.Admitted > 0 && slices.ContainsFunc(s.live.Entries, canRun) {
 		return record.Running
@@ -66,7 +66,7 @@ func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails 
 	}
 	v := &record.StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.PositionsWith(loops.PartSucceeded), Overtaken: x.PositionsWith(loops.PartOvertaken)}
 	v.Changed = loops.MembersToRestore(&s.namespaces, x)
-	aside := s.latecomers.ReceiversAside()
+	aside := s.deferredTasks.ReceiversAside()
 	for i, name := range x.Group {
 		v.CellIDs = append(v.CellIDs, x.PartID(x.Round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)

@@ -78,7 +78,7 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 	if c.Change != record.UndoStep {
 		return record.Result{Code: record.OK}
 	}
-	aside := s.latecomers.ReceiversAside()
+	aside := s.deferredTasks.ReceiversAside()
 	for i, name := range x.Group {
 		if r := s.undoAllowed(x, i, aside[name]); r.Code != record.OK {
 			return record.Refuse(r.Code, "%s: %s", name, r.Detail)
@@ -104,8 +104,8 @@ func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.R
 		return record.Refuse(record.Conflict, `only a receipt is left of the step, which an undo cannot use: use "farm ns restore", or remove the namespace`)
 	}
 	isOtherWork := func(t *record.Task) bool { return s.steps.Of(t) != x }
-	hasLatecomers := hasAside || slices.ContainsFunc(s.latecomers.ByLine[n.Name], isOtherWork)
-	if hasLatecomers || slices.ContainsFunc(n.Tasks, isOtherWork) {
+	hasDeferredTasks := hasAside || slices.ContainsFunc(s.deferredTasks.ByLine[n.Name], isOtherWork)
+	if hasDeferredTasks || slices.ContainsFunc(n.Tasks, isOtherWork) {
 		return record.Refuse(record.Conflict, "it has unfinished tasks: wait for them, or cancel them")
 	}
 	if !x.IsLoop() && flags&loops.PartSucceeded == 0 {

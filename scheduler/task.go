@@ -97,7 +97,7 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 		t.Attempt = max(t.Attempt, 1)
 	}
 	if parent != nil {
-		s.latecomers.RecordRoute(t, parent)
+		s.deferredTasks.RecordRoute(t, parent)
 		t.RecordSender(parent, s.Level)
 		s.ledgers.FollowSubtask(t, parent)
 	}
@@ -182,7 +182,7 @@ func (s *State) enqueue(t *record.Task) {
 	t.Ready = s.Clock
 	switch {
 	case s.steps.KeepsOut(t, s.Level):
-		s.waitAsLatecomer(t, t.Order)
+		s.deferTask(t, t.Order)
 	case t.IsTransaction():
 		s.takePlaces(t)
 	case t.Namespace == "":

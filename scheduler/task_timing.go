@@ -251,13 +251,13 @@ func (s *State) stopWaiting(t *record.Task) {
 	s.namespaces.CountAwaiting(t, -1)
 	s.dependencies.Stop(t)
 	if t.IsWithheld() {
-		s.latecomers.LeaveGate(t, &s.steps)
+		s.deferredTasks.LeaveGate(t, &s.steps)
 	}
-	if t.IsLatecomer() {
-		s.latecomers.Remove(t)
+	if t.IsDeferredTask() {
+		s.deferredTasks.Remove(t)
 		s.steps.CountLatePart(t, -1)
 	}
-	s.latecomers.LeaveRoute(t)
+	s.deferredTasks.LeaveRoute(t)
 }
 
 // updateDependents tells the tasks that have waited for another one of its end, in the order of their submission. Beyond the

@@ -347,7 +347,7 @@ func (s *State) returnToLines(t *record.Task) {
 	s.recordAbsent(t)
 	s.joinLines(t)
 	switch {
-	case t.IsLatecomer(), !t.NeedsClaim(s.Level), !t.MayClaim():
+	case t.IsDeferredTask(), !t.NeedsClaim(s.Level), !t.MayClaim():
 	case t.IsHandler():
 		s.setStanding(t, record.Returned)
 	default: // a cell must not pass older ones

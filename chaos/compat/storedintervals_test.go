@@ -99,7 +99,7 @@ func checkStoredLab(t *testing.T, stopped *dev) {
 		checkRetryOfAForeignLoop(t, farm)
 		checkStoredScript(t, farm)
 		checkStoredRepairs(t, farm)
-		checkStoredLatecomers(t, farm)
+		checkStoredDeferredTasks(t, farm)
 		checkStoredKeptFailures(t, farm)
 		checkStoredParts(t, farm)
 		checkStoredCautions(t, farm)
@@ -255,9 +255,9 @@ func checkStoredRepairs(t *testing.T, farm *dev) {
 	farm.mustMention(t, loopCommand("touched", 6), "is skipped") // the receipt of the task meddle follows that of the loop
 }
 
-// checkStoredLatecomers undoes a step whose messages have left its group. Then it resumes the queue
-// for which loops, withheld messages and an interrupted step wait.
-func checkStoredLatecomers(t *testing.T, farm *dev) {
+// checkStoredDeferredTasks undoes a step whose messages have left its group. Then it resumes the
+// queue for which loops, withheld messages and an interrupted step wait.
+func checkStoredDeferredTasks(t *testing.T, farm *dev) {
 	message := farm.mustRun(t, "task", "list", "--ns", "lent1", "--queue", "later", "-o", "{{.id}}")
 	farm.follow(t, []step{
 		shows("retries that a loop has lent", "2 7s", "{{.retries}} {{.backoff}}", message),

@@ -327,7 +327,7 @@ func (t *Task) HasMissedPart() bool {
 // Route names the namespaces of a message's sender and of its receiver.
 type Route struct{ From, To string }
 
-func (t *Task) IsLatecomer() bool { return t.Sending().Place != 0 }
+func (t *Task) IsDeferredTask() bool { return t.Sending().Place != 0 }
 
 // OrderedLines returns the namespaces in which a task has its turn by the order of submission.
 func (t *Task) OrderedLines() (names []string) {

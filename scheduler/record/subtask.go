@@ -229,7 +229,7 @@ type Sending struct {
 	Stays       bool          // an undo of the step does not take back all changes of the sender
 	OfLoop      bool          // a loop decides its order
 	InSuperstep bool          // with OfLoop: it has not been in a line yet
-	Place       uint64        // among the latecomers, on the scale of Counters.Order; 0 if it is none
+	Place       uint64        // among the deferred tasks, on the scale of Counters.Order; 0 if it is none
 }
 
 var noSending Sending // never changed

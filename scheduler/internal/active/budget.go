@@ -56,7 +56,7 @@ type PendingChanges struct {
 	Ended     EventQueue     // tasks whose dependents do not know of their end
 	Changed   EventQueue     // namespaces whose blocked tasks are not awake
 	Cancelled EventQueue     // patterns of namespaces whose calls must end
-	Followed  EventQueue     // namespaces whose first latecomer has its turn
+	Followed  EventQueue     // namespaces whose first deferred task has its turn
 	Turns     []*record.Task // see takesTurn; they follow from the lines
 }
 

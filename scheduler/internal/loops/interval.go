@@ -498,9 +498,9 @@ func (x *Step) DependsOnCall(subtasks []*record.Submit) bool {
 }
 
 // The committed items of a member are outdated while it has a draft. So any other task for that
-// member, such as a cell, a set or a timer, waits outside the line as a latecomer, and the loop's
-// tasks pass it. The store interval then ends with its round, and the rounds are ordinary while a
-// member has such a task.
+// member, such as a cell, a set or a timer, waits outside the line as a deferred task, and the
+// loop's tasks pass it. The store interval then ends with its round, and the rounds are ordinary
+// while a member has such a task.
 //
 // Below the level RequestedStores, a few tasks enter a line in other ways, for example folds.
 // joinLine then gives up the store interval, so a forgotten way costs time but changes no result.
@@ -513,7 +513,7 @@ func (l *Store) AddMembers(x *Step) {
 }
 
 // HasOtherWork reports whether other tasks want a member of a loop that has no live task itself.
-func (l *Store) HasOtherWork(x *Step, name string, lines *namespaces.Store, f *Latecomers) bool {
+func (l *Store) HasOtherWork(x *Step, name string, lines *namespaces.Store, f *DeferredTasks) bool {
 	if other := l.Members[name]; other != nil && other != x {
 		return true
 	}
@@ -541,7 +541,7 @@ func (l *Store) KeepsOut(t *record.Task, level uint64) bool {
 }
 
 // HasFoldFor reports whether a fold task must follow earlier ones that have waited for a store.
-func (f *Latecomers) HasFoldFor(t *record.Task) bool {
+func (f *DeferredTasks) HasFoldFor(t *record.Task) bool {
 	isFold := func(t *record.Task) bool { return t.FoldOf != "" }
 	return isFold(t) && slices.ContainsFunc(f.ByLine[t.Namespace], isFold)
 }

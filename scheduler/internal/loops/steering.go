@@ -14,9 +14,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// Users steer a loop that runs: they set a parameter, scatter new data, or run a step in its group. From
-// the level SteeredLoops on, such work runs between two rounds. It waits as a latecomer while a round runs,
-// and the loop then pauses until all that has waited is done:
+// Users steer a loop that runs: they set a parameter, scatter new data, or run a step in its group.
+// From the level SteeredLoops on, such work runs between two rounds. It waits as a deferred task
+// while a round runs, and the loop then pauses until all that has waited is done:
 //
 //	                 other work waits at the end of a round
 //	unsteered ──▶ inRound ◀───────────────────────────────▶ pausing
@@ -97,11 +97,11 @@ func (x *Step) ShowsWholeRounds() bool {
 
 // GroupGate decides when other work can enter the groups of loops. Its only record is a part of the loop's.
 type GroupGate struct {
-	Steps      *Store
-	Namespaces *namespaces.Store
-	Latecomers *Latecomers
-	Blocked    *active.BlockedTasks
-	Live       *active.LiveList
+	Steps         *Store
+	Namespaces    *namespaces.Store
+	DeferredTasks *DeferredTasks
+	Blocked       *active.BlockedTasks
+	Live          *active.LiveList
 }
 
 // addSteered lists the group of a loop that orders other work.
@@ -148,13 +148,13 @@ func (g *GroupGate) showPresent(x *Step, at record.Moment) {
 	g.Steps.journalChanges(x, at.Level)
 }
 
-// offerTurns lets the latecomers in a group ask for their turn.
+// offerTurns lets the deferred tasks in a group ask for their turn.
 func (g *GroupGate) offerTurns(x *Step) {
-	if len(g.Latecomers.ByLine) == 0 {
+	if len(g.DeferredTasks.ByLine) == 0 {
 		return
 	}
 	for _, name := range x.Group {
-		g.Latecomers.MarkChanged(name)
+		g.DeferredTasks.MarkChanged(name)
 	}
 }
 
@@ -192,9 +192,9 @@ func (l *Store) RoundBefore(t *record.Task) *Step {
 // awaitsParts reports whether the client of a plain step is still submitting its parts.
 func (x *Step) awaitsParts() bool { return x.expected > 0 && !x.Sealed }
 
-// mayPass reports whether a task can enter its line ahead of an earlier latecomer. The latecomers at the
-// gate of a loop wait for its round or its pause, so the tasks of that round or pause pass them. Only the
-// messages of one sender always keep their order.
+// mayPass reports whether a task can enter its line ahead of an earlier deferred task. The deferred
+// tasks at the gate of a loop wait for its round or its pause, so the tasks of that round or pause
+// pass them. Only the messages of one sender always keep their order.
 func (l *Store) mayPass(t, earlier *record.Task) bool {
 	x := l.RoundBefore(earlier)
 	if x == nil || (x != l.Of(t) && x != l.loopAround(t)) {
@@ -305,7 +305,7 @@ func (g *GroupGate) reviewRound(x *Step, now int64) {
 func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 	willBegin := x.Round == x.Done && !x.NeedsRepair()
 	willCreate := willBegin || x.ResumeFrom != 0 || (x.LacksParts() && x.Refusal == "")
-	mayWait := x.Admitted == 0 || len(g.Blocked.ByNamespace)+len(g.Latecomers.ByLine) > 0
+	mayWait := x.Admitted == 0 || len(g.Blocked.ByNamespace)+len(g.DeferredTasks.ByLine) > 0
 	isOwn := func(t *record.Task) bool { return g.Steps.Of(t) == x }
 	if x.StoreInterval.Phase != record.Closed || willCreate || !mayWait || g.findLine(x, isOwn) {
 		return false, false
@@ -533,7 +533,7 @@ func (g *GroupGate) survey(x *Step, now int64) (w waitingWork) {
 		}
 	}
 	for _, name := range x.Group {
-		for _, t := range g.Latecomers.ByLine[name] {
+		for _, t := range g.DeferredTasks.ByLine[name] {
 			if g.Steps.loopAround(t) != x {
 				continue
 			}
@@ -582,12 +582,12 @@ func (g *GroupGate) hasWork(x *Step, now int64) bool {
 		y := g.Steps.Open[id]
 		return y != nil && y.Live > 0
 	}
-	hasLatecomer := func(name string) bool {
-		list := g.Latecomers.ByLine[name]
+	hasDeferredTask := func(name string) bool {
+		list := g.DeferredTasks.ByLine[name]
 		return len(list) > 0 && list[0].Order <= p.upTo && g.Steps.loopAround(list[0]) == x
 	}
 	awaitsSet := len(p.outdated) > 0 && slices.Max(p.outdated) > 0
-	return awaitsSet || slices.ContainsFunc(p.steps, isLive) || slices.ContainsFunc(x.Group, hasLatecomer)
+	return awaitsSet || slices.ContainsFunc(p.steps, isLive) || slices.ContainsFunc(x.Group, hasDeferredTask)
 }
 
 // The journal of a loop has one line for each change of its group, however many tasks that change has:

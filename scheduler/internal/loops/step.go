@@ -289,7 +289,7 @@ type Step struct {
 	Positions     map[string]int
 	expected      int            // members with partExpected
 	Live, Parts   int            // live tasks, and the parts among them
-	lateParts     int            // parts that are latecomers
+	lateParts     int            // parts that are deferred tasks
 	Admitted      int            // live tasks in the phase admitted
 	InSuperstep   map[uint64]int // live tasks of a loop by their superstep
 	Held          map[int]*heap.Heap[HeldMessage]
@@ -349,8 +349,8 @@ type StepProgress struct {
 
 func (x *Step) IsLoop() bool { return x.Rounds > 0 }
 
-// IsIdle reports whether no live part can explain the silence of the client. A latecomer does not
-// count: two steps whose clients have died could otherwise wait for each other for ever.
+// IsIdle reports whether no live part can explain the silence of the client. A deferred task does
+// not count: two steps whose clients have died could otherwise wait for each other for ever.
 func (x *Step) IsIdle() bool { return x.Parts == x.lateParts }
 
 // IsUndoneForGood reports whether a repeated step would skip parts whose work an undo has taken back.
@@ -762,7 +762,7 @@ func (d *DraftHolders) CountReturnedFastPathMembers(w *record.Worker) {
 }
 
 // RecordRoute marks a new subtask outside all steps, if it may have to follow a message of its sender.
-func (f *Latecomers) RecordRoute(t, parent *record.Task) {
+func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
 	r := record.Route{From: parent.Namespace, To: t.Namespace}
 	hasWithheld := len(f.OfSteps[r])+len(f.OfLoops[r]) > 0
 	if hasWithheld && t.Link() == nil && !t.StartsLate() && !t.Source().Tied() {

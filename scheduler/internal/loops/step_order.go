@@ -31,7 +31,7 @@ func (m HeldMessage) Position() *heap.Position { return &m.Task.Link().HeldIndex
 // route. Its place would be ahead of them only if their senders have passed its own, which has
 // waited in farm.Wait, or if they are the replies to requests that have expired while its sender
 // was ahead of them in the line. Below the level OrderedMessages, the routes are empty.
-func (f *Latecomers) KeepOrderOfSending(t *record.Task, steps *Store) {
+func (f *DeferredTasks) KeepOrderOfSending(t *record.Task, steps *Store) {
 	k := t.Link()
 	for _, earlier := range slices.Backward(f.OfLoops[t.Route()]) {
 		if steps.Of(earlier) != steps.Of(t) {
@@ -72,7 +72,7 @@ func (l *Store) CountWithheld(t *record.Task, by int) {
 }
 
 // LeaveGate takes a withheld message from its gate.
-func (f *Latecomers) LeaveGate(t *record.Task, steps *Store) {
+func (f *DeferredTasks) LeaveGate(t *record.Task, steps *Store) {
 	x := steps.Of(t)
 	gate := x.GateOf(t)
 	heap.Remove(x.Held[gate], HeldMessage{t})
@@ -90,7 +90,7 @@ func (f *Latecomers) LeaveGate(t *record.Task, steps *Store) {
 }
 
 // closeGate records that a step withholds no more messages to a namespace.
-func (f *Latecomers) closeGate(name string, x *Step) {
+func (f *DeferredTasks) closeGate(name string, x *Step) {
 	f.Gates[name] = slices.DeleteFunc(f.Gates[name], func(y *Step) bool { return y == x })
 	if len(f.Gates[name]) == 0 {
 		delete(f.Gates, name)
@@ -200,9 +200,9 @@ func (l *Store) DescribeWithheld(t *record.Task) string {
 	}
 }
 
-// A step withholds messages outside all lines (scheduler/step_order.go), so later tasks could pass them. From
-// the level OrderedMessages on, such a task becomes a latecomer: it also waits outside the lines,
-// until the messages that it must not pass have entered theirs.
+// A step withholds messages outside all lines (scheduler/step_order.go), so later tasks could pass
+// them. From the level OrderedMessages on, such a task is deferred: it also waits outside the
+// lines, until the messages that it must not pass have entered theirs.
 //
 // Suppose that a sends the price 100 to b, and the step withholds it until b's part has come. Then a
 // sends 200, in another step or in none. That message follows, or b would end with the older price.
@@ -212,30 +212,30 @@ func (l *Store) DescribeWithheld(t *record.Task) string {
 //   - an earlier withheld message on its route, that is, with the same sender and receiver;
 //   - an earlier withheld message that is due: only the next portion, or the end of the receiver's
 //     part, keeps it out of that line;
-//   - an earlier latecomer for that line.
+//   - an earlier deferred task for that line.
 //
-// A part takes the place of the first message that waits for it. So it is ahead of all latecomers of
-// that message, and no cycle can form.
+// A part takes the place of the first message that waits for it. So it is ahead of all deferred
+// tasks of that message, and no cycle can form.
 //
 // Other work in the group of a running loop waits here too, see steering.go.
 //
 // A loop can withhold a message for hours, and after a failure until its repair, which may need the
 // receiver. So the later messages on that route wait aside, where they delay no other task.
 
-// Latecomers has the latecomers and the messages that they can wait for. All of it follows from the
-// records of the tasks.
-type Latecomers struct {
+// DeferredTasks has the deferred tasks and the messages that they can wait for. All of it follows
+// from the records of the tasks.
+type DeferredTasks struct {
 	ByLine map[string][]*record.Task // by their place; without those that wait aside
 	Gates  map[string][]*Step        // the plain steps that withhold messages to a namespace
 
 	OfSteps routeList // the withheld messages of plain steps
-	OfLoops routeList // the messages with Sending.InSuperstep, and the latecomers that wait aside for them
+	OfLoops routeList // the messages with Sending.InSuperstep, and the deferred tasks that wait aside for them
 
-	Changed []string // lines whose first latecomer may have its turn; empty between commands
+	Changed []string // lines whose first deferred task may have its turn; empty between commands
 }
 
-func NewLatecomers() Latecomers {
-	return Latecomers{ByLine: map[string][]*record.Task{}, Gates: map[string][]*Step{}, OfSteps: routeList{}, OfLoops: routeList{}}
+func NewDeferredTasks() DeferredTasks {
+	return DeferredTasks{ByLine: map[string][]*record.Task{}, Gates: map[string][]*Step{}, OfSteps: routeList{}, OfLoops: routeList{}}
 }
 
 // routeList has tasks by their route, and then by their Order.
@@ -282,15 +282,15 @@ func comparePlaces(a, b *record.Task) int {
 }
 
 // IsIdle reports whether no task could have to follow.
-func (f *Latecomers) IsIdle() bool { return len(f.ByLine)+len(f.Gates)+len(f.OfLoops) == 0 }
+func (f *DeferredTasks) IsIdle() bool { return len(f.ByLine)+len(f.Gates)+len(f.OfLoops) == 0 }
 
 // WaitsAside reports whether a task is behind the message of a loop. Loops order their own messages.
-func (f *Latecomers) WaitsAside(t *record.Task) bool {
+func (f *DeferredTasks) WaitsAside(t *record.Task) bool {
 	return !t.Sending().OfLoop && f.OfLoops.HasEarlier(t)
 }
 
-// ReceiversAside is true for the namespaces for which a latecomer waits aside.
-func (f *Latecomers) ReceiversAside() map[string]bool {
+// ReceiversAside is true for the namespaces for which a deferred task waits aside.
+func (f *DeferredTasks) ReceiversAside() map[string]bool {
 	names := map[string]bool{}
 	for r, list := range f.OfLoops { // only maxima
 		names[r.To] = names[r.To] || slices.ContainsFunc(list, f.WaitsAside)
@@ -298,15 +298,15 @@ func (f *Latecomers) ReceiversAside() map[string]bool {
 	return names
 }
 
-// MarkChanged lets the first latecomer for a line ask for its turn before the command ends.
-func (f *Latecomers) MarkChanged(name string) {
+// MarkChanged lets the first deferred task for a line ask for its turn before the command ends.
+func (f *DeferredTasks) MarkChanged(name string) {
 	if len(f.ByLine[name]) > 0 {
 		f.Changed = append(f.Changed, name)
 	}
 }
 
 // Add lists a task that has its place.
-func (f *Latecomers) Add(t *record.Task) {
+func (f *DeferredTasks) Add(t *record.Task) {
 	isAside := f.WaitsAside(t)
 	if isAside || t.Sending().InSuperstep {
 		f.OfLoops.Add(t)
@@ -319,8 +319,8 @@ func (f *Latecomers) Add(t *record.Task) {
 	}
 }
 
-// Remove takes the place from a latecomer.
-func (f *Latecomers) Remove(t *record.Task) {
+// Remove takes the place from a deferred task.
+func (f *DeferredTasks) Remove(t *record.Task) {
 	for _, name := range t.OrderedLines() {
 		removeSorted(f.ByLine, name, t, comparePlaces)
 		f.MarkChanged(name)
@@ -328,9 +328,9 @@ func (f *Latecomers) Remove(t *record.Task) {
 	t.Options.Sending.Place = 0
 }
 
-// LeaveRoute removes a task from OfLoops, if it is there. The latecomers that have waited aside only
-// for that task then join the others.
-func (f *Latecomers) LeaveRoute(t *record.Task) {
+// LeaveRoute removes a task from OfLoops, if it is there. The deferred tasks that have waited aside
+// only for that task then join the others.
+func (f *DeferredTasks) LeaveRoute(t *record.Task) {
 	r := t.Route()
 	removeSorted(f.OfLoops, r, t, compareOrders)
 	for len(f.OfLoops[r]) > 0 && !f.OfLoops[r][0].Sending().InSuperstep {
@@ -341,8 +341,8 @@ func (f *Latecomers) LeaveRoute(t *record.Task) {
 	}
 }
 
-// HasEarlierIn reports whether a task with the given place must follow a latecomer for a line.
-func (f *Latecomers) HasEarlierIn(name string, t *record.Task, place uint64, steps *Store) bool {
+// HasEarlierIn reports whether a task with the given place must follow a deferred task for a line.
+func (f *DeferredTasks) HasEarlierIn(name string, t *record.Task, place uint64, steps *Store) bool {
 	for _, earlier := range f.ByLine[name] {
 		if earlier.Sending().Place >= place {
 			break
@@ -354,7 +354,7 @@ func (f *Latecomers) HasEarlierIn(name string, t *record.Task, place uint64, ste
 	return false
 }
 
-// PlaceOf returns the place that a task which is not withheld would have among the latecomers.
+// PlaceOf returns the place that a task which is not withheld would have among the deferred tasks.
 func (l *Store) PlaceOf(t *record.Task) uint64 {
 	if x := l.Of(t); x != nil && t.IsPart() && !x.IsLoop() {
 		if first := x.FirstHeld(x.GateOf(t)); first != nil {
@@ -364,15 +364,15 @@ func (l *Store) PlaceOf(t *record.Task) uint64 {
 	return t.Order
 }
 
-// CountLatePart adds by to Step.lateParts if a latecomer is the part of a plain step.
+// CountLatePart adds by to Step.lateParts if a deferred task is the part of a plain step.
 func (l *Store) CountLatePart(t *record.Task, by int) {
 	if t.IsPart() && !t.Link().InLoop {
 		l.Of(t).lateParts += by
 	}
 }
 
-// DescribeLatecomer returns the text of WaitsFor for a latecomer.
-func (f *Latecomers) DescribeLatecomer(t *record.Task, steps *Store) string {
+// DescribeDeferredTask returns the text of WaitsFor for a deferred task.
+func (f *DeferredTasks) DescribeDeferredTask(t *record.Task, steps *Store) string {
 	if x := steps.StoreIntervalBefore(t); x != nil {
 		return "loop " + x.ID + ", which stores its variables after the present round"
 	}

@@ -177,8 +177,8 @@ func TestRoutesKeepTheirOrder(t *testing.T) {
 				}
 			}
 		}
-		if !s.state.latecomers.IsIdle() || len(s.state.latecomers.OfSteps) > 0 {
-			t.Fatalf("seed %d: the idle farm has %+v", seed, s.state.latecomers)
+		if !s.state.deferredTasks.IsIdle() || len(s.state.deferredTasks.OfSteps) > 0 {
+			t.Fatalf("seed %d: the idle farm has %+v", seed, s.state.deferredTasks)
 		}
 	}
 }
@@ -264,8 +264,8 @@ func TestRetriedMessageDoesNotWaitForItself(t *testing.T) {
 	s.wantLog("c1", "> a ac0")
 }
 
-// latecomerScene has the latecomer b/0 in c1, whose line is empty.
-func latecomerScene(t *testing.T) *scene {
+// deferredTaskScene has the deferred task b/0 in c1, whose line is empty.
+func deferredTaskScene(t *testing.T) *scene {
 	s := newSceneOfLevel(t, since.OrderedMessages)
 	s.do(&record.OpenStep{ID: "a", Group: trio})
 	s.part("a", 0)
@@ -276,17 +276,17 @@ func latecomerScene(t *testing.T) *scene {
 }
 
 // The nodes ask for a prefix to refuse a second change with the same ID and other content.
-func TestPrefixFindsALatecomer(t *testing.T) {
-	s := latecomerScene(t)
+func TestPrefixFindsADeferredTask(t *testing.T) {
+	s := deferredTaskScene(t)
 	s.setLog("request-1", "c1")
 	if s.state.TaskWithPrefix("c1", "request") == nil {
 		t.Error("the waiting change is not found")
 	}
 }
 
-func TestLatecomersCannotOverfillTheMemory(t *testing.T) {
+func TestDeferredTasksCannotOverfillTheMemory(t *testing.T) {
 	for _, kind := range []record.Kind{record.Run, record.Patch} {
-		s := latecomerScene(t)
+		s := deferredTaskScene(t)
 		const limit = 400_000
 		s.do(&record.SetMemory{Bytes: limit, Node: "n"})
 		d := record.Delta{Put: []record.Item{{Key: "v/new", Value: []byte("1")}}}
