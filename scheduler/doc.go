@@ -35,7 +35,7 @@
 //	deadlines         the tasks that have a deadline
 //	dependencies      the tasks that wait for others
 //	blocked           the tasks that wait for a change of a namespace
-//	deferredTasks     the tasks that wait behind withheld messages, or for the store of an interval
+//	deferredTasks     the tasks that wait behind buffered messages, or for the store of an interval
 //	messages          the waiting messages and timers of methods, by namespace
 //	otherTimers       the other delayed tasks, and the messages of cells to their own namespace
 //	pulled            the tasks that a waiting call takes out of a backlog
@@ -146,7 +146,7 @@
 //
 // # Steps, loops and store intervals
 //
-// A step runs one task, its part, in each namespace of a group, and withholds the messages of the
+// A step runs one task, its part, in each namespace of a group, and buffers the messages of the
 // parts until their receivers are ready (loops/step.go). A loop is a step whose parts the scheduler
 // creates itself, round after round (loop.go). Its tasks vanish with their round, and its journal
 // keeps their output, values and files (loops/history.go). Many rounds form a store interval. Their
@@ -167,7 +167,7 @@
 //	keepChanges         applies the changed items, or only counts the task for the draft
 //	linkToStep          makes each submission of the task a message of the next superstep
 //	leaveStep           counts the finished task
-//	admitSuperstep      lets the next superstep of messages into the lines, when a superstep has ended
+//	releaseSuperstep    lets the next superstep of messages into the lines, when a superstep has ended
 //	endRound            counts the round, and lets a store interval continue or store
 //	advanceStore        creates one task in each member, which reports its draft
 //	advanceCommit       applies all drafts, and closes the store interval

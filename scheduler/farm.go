@@ -391,7 +391,7 @@ func (s *State) reviewRemovals() {
 
 // putOffStep takes the place of advanceStep in a paused farm. The step wakes when the pause ends.
 func (s *State) putOffStep(x *loops.Step) {
-	s.withholdStalled(x) // no record has that list
+	s.bufferStalled(x) // no record has that list
 	x.Gates = nil
 	s.steps.SetWake(x, max(s.Clock, 1))
 }

@@ -157,7 +157,7 @@ type watchedStoreInterval struct {
 	isLost  bool
 
 	hasEffects bool     // a report may have had effects that wait for the store
-	withheld   []string // IDs of those timers and replies whose existence is yet to be checked
+	buffered   []string // IDs of those timers and replies whose existence is yet to be checked
 }
 
 // memberDraft is the draft on the worker of a member.
@@ -283,10 +283,10 @@ func (w *storeIntervalWatch) followEnd(h *history, t *Task, c Command) {
 	k.hasEffects = k.hasEffects || len(report.Submits) > 0 || report.Removes
 	for _, change := range report.Timers {
 		if change.Task != "" {
-			k.withheld = append(k.withheld, change.Task)
+			k.buffered = append(k.buffered, change.Task)
 		}
 	}
-	k.withheld = append(k.withheld, report.Replies...)
+	k.buffered = append(k.buffered, report.Replies...)
 }
 
 // isLostWith reports whether the farm has dropped the store interval, given that it has taken a
@@ -308,7 +308,7 @@ func (k *watchedStoreInterval) isLostWith(h *history, namespace string) bool {
 // its store.
 func (w *storeIntervalWatch) checkEffects(h *history, k *watchedStoreInterval, e *event) {
 	isStored := k.isDecided() && !k.isLost
-	k.withheld = slices.DeleteFunc(k.withheld, func(id string) bool {
+	k.buffered = slices.DeleteFunc(k.buffered, func(id string) bool {
 		hasEnded := func(x Effect) bool { return x.Kind == TaskEnded && x.Task.ID == id }
 		exists := h.s.IsLive(id) || slices.ContainsFunc(e.effects, hasEnded)
 		switch {

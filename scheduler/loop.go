@@ -89,10 +89,10 @@ func (s *State) Journal(id string, token *record.Token, q record.JournalQuery) *
 // the loop counts as stopped only when round 8 has ended too. Within a store interval, done stays
 // at the last stored round while round goes on (see loop_interval.go).
 
-// withholdStalled withholds the messages behind those that have just failed.
-func (s *State) withholdStalled(x *loops.Step) {
+// bufferStalled buffers the messages behind those that have just failed.
+func (s *State) bufferStalled(x *loops.Step) {
 	for len(x.Stalled) > 0 {
-		s.withholdAgain(x, active.TakeFirst(&x.Stalled))
+		s.bufferAgain(x, active.TakeFirst(&x.Stalled))
 	}
 }
 
@@ -101,9 +101,9 @@ func (s *State) advanceLoop(x *loops.Step) {
 	if !s.advanceStoreInterval(x) {
 		return
 	}
-	s.withholdStalled(x)
+	s.bufferStalled(x)
 	hasEndedSuperstep := !x.LacksParts() && x.InSuperstep[x.Superstep] == 0
-	if hasEndedSuperstep && x.StoreInterval.Withheld.Count > 0 {
+	if hasEndedSuperstep && x.StoreInterval.Buffered.Count > 0 {
 		x.StoreInterval.Wanted = record.ByEffect
 		x.StoreInterval.Explain(record.ByEffect)
 		s.steps.BeginStore(x, s.moment())
@@ -140,7 +140,7 @@ func (s *State) advanceLoop(x *loops.Step) {
 		}
 		x.Superstep = x.NextSuperstep(s.Level)
 	}
-	s.admitSuperstep(x)
+	s.releaseSuperstep(x)
 }
 
 // endRound follows the success of all tasks of a round.

@@ -148,8 +148,8 @@ func (s *State) advanceStoreInterval(x *loops.Step) bool {
 	return x.StoreInterval.Phase == record.Closed || (x.StoreInterval.Phase == record.Drafting && !x.StoreInterval.IsIn(record.OnFastPath))
 }
 
-// applyToStoreInterval deals with a report that ends a store interval, has effects to withhold, or
-// is a part of a store. n is the namespace in which its task has run, or nil.
+// applyToStoreInterval deals with a report that ends a store interval, has effects to buffer, or is
+// a part of a store. n is the namespace in which its task has run, or nil.
 func (s *State) applyToStoreInterval(t *record.Task, c *record.Complete, n *record.Namespace, v record.Verdict) (r record.Result, isDealtWith bool) {
 	s.steps.RecordShortage(t, c, s.moment())
 	s.steps.MeasureTask(t, c, s.blobs.Chunks, s.moment())
@@ -161,8 +161,8 @@ func (s *State) applyToStoreInterval(t *record.Task, c *record.Complete, n *reco
 		return record.Refuse(record.Stale, "the stretch of task %s is lost", t.ID), true
 	case x.IsStoreTask(t):
 		s.acceptStore(x, t, c)
-	case v.Succeeds() && x.WithholdsEffects(t, c, s.moment()):
-		s.carryOutVerdict(t, n, s.steps.WithholdEffects(x, t, v, s.blobs.Chunks))
+	case v.Succeeds() && x.BuffersEffects(t, c, s.moment()):
+		s.carryOutVerdict(t, n, s.steps.BufferEffects(x, t, v, s.blobs.Chunks))
 	default:
 		return r, false
 	}

@@ -238,7 +238,7 @@ func TestAccountFollowsTheHeap(t *testing.T) {
 		}
 		compareWithHeap(t, shape, s, count)
 	}
-	compareWithHeap(t, "withheld", withheldSuperstep(t, count), count)
+	compareWithHeap(t, "withheld", bufferedSuperstep(t, count), count)
 }
 
 // compareWithHeap checks the account of a state with count objects. The caller must not use the state afterwards.
@@ -255,9 +255,8 @@ func compareWithHeap(t *testing.T, shape string, s *State, count int) {
 	}
 }
 
-// withheldSuperstep returns a state whose loop withholds count messages, each on a route of its
-// own.
-func withheldSuperstep(t *testing.T, count int) *State {
+// bufferedSuperstep returns a state whose loop buffers count messages, each on a route of its own.
+func bufferedSuperstep(t *testing.T, count int) *State {
 	s := newSceneOfLevel(t, record.NewestLevel)
 	senders := []string{"a", "b", "c", "d", "e"}
 	s.do(&record.OpenStep{ID: "l", Group: append(senders, "slow"), Rounds: 1, Task: &record.Submit{Kind: record.Run}})

@@ -284,7 +284,7 @@ func TestLoopRestsInAPause(t *testing.T) {
 	s.wantLog("c1", "> x x")
 }
 
-func TestWithheldMessageInAPause(t *testing.T) {
+func TestBufferedMessageInAPause(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&record.RaiseLevel{Level: record.NewestLevel})
 	s.do(&record.OpenStep{ID: "s", Group: trio})
@@ -294,7 +294,7 @@ func TestWithheldMessageInAPause(t *testing.T) {
 	s.wait(record.Retention) // the step would give up its missing parts
 	drop := &record.Submit{ID: "drop", Namespace: "c1", Kind: record.Drop}
 	s.refused(drop, record.Limit, `"farm task list --ns c1"`)
-	if !s.wantState("s-0/0", record.Queued).IsWithheld() {
+	if !s.wantState("s-0/0", record.Queued).IsBuffered() {
 		t.Error("the step has admitted its message")
 	}
 	s.do(&record.Cancel{ID: "s-0/0"})

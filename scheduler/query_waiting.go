@@ -28,8 +28,8 @@ func (s *State) WaitsFor(t *record.Task) string {
 		return s.describeBlocked(t)
 	case t.Granted():
 		return "the commit of its client, for which it holds its namespaces"
-	case t.IsWithheld():
-		return s.steps.DescribeWithheld(t)
+	case t.IsBuffered():
+		return s.steps.DescribeBuffered(t)
 	case t.IsDeferredTask():
 		return s.deferredTasks.DescribeDeferredTask(t, &s.steps)
 	case t.Awaiting && t.Source() == source.Reply:

@@ -340,8 +340,8 @@ func (s *State) loadTask(t *record.Task) error {
 		if t.NotBefore > s.due() {
 			s.delayed.Add(t)
 		}
-	case t.IsWithheld():
-		s.withhold(s.steps.Of(t), t)
+	case t.IsBuffered():
+		s.bufferMessage(s.steps.Of(t), t)
 	case t.IsDeferredTask():
 		t.Awaiting = true
 		s.namespaces.CountAwaiting(t, 1)
@@ -515,7 +515,7 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 		}
 	}
 	if reaches(since.GenuineParts) {
-		s.steps.WakeWithholding(s.Clock)
+		s.steps.WakeBuffering(s.Clock)
 	}
 	for _, w := range s.workers.List {
 		w.FindSuspect(s.Level)

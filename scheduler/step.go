@@ -57,7 +57,7 @@ func (s *State) advanceStep(x *loops.Step) {
 		}
 	default:
 		s.resumeTasks(x)
-		s.admitBehindParts(x)
+		s.releaseBehindParts(x)
 	}
 	x.Gates, x.Stalled = nil, nil
 	s.gate.Review(x, s.mayDo(record.Stepping), s.moment())

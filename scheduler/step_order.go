@@ -14,28 +14,29 @@ import (
 )
 
 // A part must not see the messages of its own step. In a stencil, c0 computes and sends its new
-// value to c1. If that arrived first, c1 would mix the values of two iterations. So a step withholds
+// value to c1. If that arrived first, c1 would mix the values of two iterations. So a step buffers
 // messages, which then wait outside all lines, like tasks with an open dependency.
 //
-// A plain step withholds a message until the receiver's part is ahead of it in the line, or has
-// ended. A part that is blocked admits messages too, because it may be waiting for them.
+// A plain step buffers a message until the receiver's part is ahead of it in the line, or has
+// ended. A part that is blocked releases messages too, because it may be waiting for them.
 //
 // A loop must give the same result however it is interrupted, and a sum of floats depends on its
 // order. So a round runs in supersteps: first all parts, then their messages, then the messages of
 // those. A superstep enters the lines by the position of the senders, and then in the order of
-// sending. After a failure, the loop admits nothing, and withholds the later messages of that
+// sending. After a failure, the loop releases nothing, and buffers the later messages of that
 // receiver again.
 //
 // A task outside the group sends with the position of the group's last namespace on its way. If c0 asks two
 // such tasks, either can answer first. So their answers get the order of the questions.
 //
-// loops/step_order.go keeps later tasks behind the withheld messages.
+// loops/step_order.go keeps later tasks behind the buffered messages.
 
-// maxAdmitted is the number of a loop's messages that are in lines. It limits the work after a failure.
-const maxAdmitted = 4096
+// maxReleased is the number of a loop's messages that are in lines. It limits the work after a
+// failure.
+const maxReleased = 4096
 
-// withholds decides about a task that could enter its lines, and reports whether it must wait.
-func (s *State) withholds(t *record.Task) bool {
+// buffersMessage decides about a task that could enter its lines, and reports whether it must wait.
+func (s *State) buffersMessage(t *record.Task) bool {
 	x := s.steps.Of(t)
 	if x == nil {
 		return false
@@ -49,7 +50,7 @@ func (s *State) withholds(t *record.Task) bool {
 		}
 	}
 	if mustWait {
-		s.withhold(x, t)
+		s.bufferMessage(x, t)
 		s.steps.Changed(x, s.Clock)
 		return true
 	}
@@ -58,9 +59,9 @@ func (s *State) withholds(t *record.Task) bool {
 	return false
 }
 
-// withhold puts a queued message that waits nowhere else at its gate.
-func (s *State) withhold(x *loops.Step, t *record.Task) {
-	t.Link().Phase, t.Awaiting = record.Withheld, true
+// bufferMessage puts a queued message that waits nowhere else at its gate.
+func (s *State) bufferMessage(x *loops.Step, t *record.Task) {
+	t.Link().Phase, t.Awaiting = record.Buffered, true
 	s.namespaces.CountAwaiting(t, 1)
 	gate := x.GateOf(t)
 	f := &s.deferredTasks
@@ -71,7 +72,7 @@ func (s *State) withhold(x *loops.Step, t *record.Task) {
 		}
 	}
 	heap.Push(x.Held[gate], loops.HeldMessage{Task: t})
-	s.steps.CountWithheld(t, 1)
+	s.steps.CountBuffered(t, 1)
 	switch {
 	case !x.IsLoop():
 		f.OfSteps.Add(t)
@@ -84,11 +85,11 @@ func (s *State) withhold(x *loops.Step, t *record.Task) {
 // loop. b has the earlier submissions of the report.
 //
 // Messages that multiply in each superstep would otherwise fill the queue of all users. Other
-// senders count only the line. So the withheld messages of a failed loop refuse neither a repair
+// senders count only the line. So the buffered messages of a failed loop refuse neither a repair
 // nor the work of others.
 func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
 	isInLoop := sender.Link() != nil && sender.Link().InLoop
-	waiting := len(line) + l.WithheldFor[c.Namespace] + b.queued[c.Namespace]
+	waiting := len(line) + l.BufferedFor[c.Namespace] + b.queued[c.Namespace]
 	if level < since.CountedSupersteps || !isInLoop || waiting < record.MaxNamespaceQueue {
 		return record.Result{Code: record.OK}
 	}
@@ -96,18 +97,18 @@ func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *b
 		"spread them over more receivers or rounds, or join them", record.MaxNamespaceQueue, c.Namespace)
 }
 
-// admit queues a withheld message behind all other tasks, or makes it a deferred task. In a plain
-// step, its place is then its Order. That differs from StepLink.Sent after a retry or a dependency,
-// and only the Order puts it behind the parts of all messages that it must follow. A loop admits
-// its messages in their order, so each gets the last place.
-func (s *State) admit(t *record.Task) {
+// releaseMessage queues a buffered message behind all other tasks, or makes it a deferred task. In
+// a plain step, its place is then its Order. That differs from StepLink.Sent after a retry or a
+// dependency, and only the Order puts it behind the parts of all messages that it must follow. A
+// loop admits its messages in their order, so each gets the last place.
+func (s *State) releaseMessage(t *record.Task) {
 	s.entry.Spend(record.Stepping, t)
 	place := t.Order
 	if t.Link().InLoop {
 		place = s.Order + 1
 	}
 	if !s.mustFollow(t, place) {
-		s.endWithholding(t)
+		s.endBuffering(t)
 		return
 	}
 	s.Order = max(s.Order, place)
@@ -116,8 +117,8 @@ func (s *State) admit(t *record.Task) {
 	s.deferredTasks.MarkChanged(t.Namespace) // the due message ahead of its place may have been itself
 }
 
-// endWithholding queues a withheld message or a deferred task behind all other tasks.
-func (s *State) endWithholding(t *record.Task) {
+// endBuffering queues a buffered message or a deferred task behind all other tasks.
+func (s *State) endBuffering(t *record.Task) {
 	s.stopWaiting(t)
 	s.renew(t)
 	if k := t.Link(); k != nil && !t.IsPart() {
@@ -130,13 +131,13 @@ func (s *State) endWithholding(t *record.Task) {
 	s.enqueue(t)
 }
 
-// admitBehindParts admits a portion of the messages of a plain step.
-func (s *State) admitBehindParts(x *loops.Step) {
+// releaseBehindParts releases a portion of the messages of a plain step.
+func (s *State) releaseBehindParts(x *loops.Step) {
 	for _, position := range x.Gates {
 		for x.Held[position] != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
 			t := x.FirstHeld(position)
 			if !s.steps.MissesPart(x, t, s.tasks) {
-				s.admit(t)
+				s.releaseMessage(t)
 				continue
 			}
 			s.entry.Spend(record.Stepping, t)
@@ -145,9 +146,9 @@ func (s *State) admitBehindParts(x *loops.Step) {
 	}
 }
 
-// admitSuperstep admits a portion of the messages in the current superstep of a loop.
-func (s *State) admitSuperstep(x *loops.Step) {
-	for x.Admitted < maxAdmitted && s.mayDo(record.Stepping) {
+// releaseSuperstep releases a portion of the messages in the current superstep of a loop.
+func (s *State) releaseSuperstep(x *loops.Step) {
+	for x.Admitted < maxReleased && s.mayDo(record.Stepping) {
 		t := x.FirstHeld(loops.LoopGate)
 		if t == nil || t.Link().Superstep > x.Superstep {
 			return
@@ -155,19 +156,20 @@ func (s *State) admitSuperstep(x *loops.Step) {
 		if x.Resumed != 0 { // the message or its sender can be older than the resumption
 			s.changeDemand(t, func() { s.reviseMessage(x, t) })
 		}
-		s.admit(t)
+		s.releaseMessage(t)
 	}
 }
 
-// withholdAgain takes the messages of a loop out of the line of a namespace, because an earlier one has failed.
-func (s *State) withholdAgain(x *loops.Step, name string) {
+// bufferAgain takes the messages of a loop out of the line of a namespace, because an earlier one
+// has failed.
+func (s *State) bufferAgain(x *loops.Step, name string) {
 	isOther := func(t *record.Task) bool { return s.steps.Of(t) != x || t.IsPart() || t.Namespace != name }
 	for _, t := range slices.DeleteFunc(slices.Clone(s.deferredTasks.ByLine[name]), isOther) {
 		s.entry.Spend(record.Stepping, t)
 		s.deferredTasks.Remove(t)
 		s.namespaces.CountAwaiting(t, -1)
 		x.Admitted--
-		s.withhold(x, t)
+		s.bufferMessage(x, t)
 		s.touch(t)
 	}
 	n := s.namespaces.Get(name)
@@ -192,7 +194,7 @@ func (s *State) withholdAgain(x *loops.Step, name string) {
 		s.memory.Waits.Remove(t)
 		t.NotBefore = 0
 		x.Admitted--
-		s.withhold(x, t)
+		s.bufferMessage(x, t)
 		s.touch(t)
 	}
 	n.Delayed--
@@ -217,7 +219,7 @@ func (s *State) mustFollow(t *record.Task, place uint64) bool {
 	})
 }
 
-// hasDueMessage reports whether a plain step withholds a due message to a namespace before a place.
+// hasDueMessage reports whether a plain step buffers a due message to a namespace before a place.
 func (s *State) hasDueMessage(name string, place uint64) bool {
 	return slices.ContainsFunc(s.deferredTasks.Gates[name], func(x *loops.Step) bool {
 		position := x.Positions[name]
@@ -226,7 +228,7 @@ func (s *State) hasDueMessage(name string, place uint64) bool {
 		}
 		part := x.LivePart(position, s.tasks, s.Level)
 		isTransactionInLines := s.steps.Of(part) == x && len(part.Places) > 0
-		return isTransactionInLines || x.PartAdmits(position, s.tasks, &s.namespaces, s.Level)
+		return isTransactionInLines || x.PartReleases(position, s.tasks, &s.namespaces, s.Level)
 	})
 }
 
@@ -280,7 +282,7 @@ func (s *State) releaseDeferredTask(name string) {
 	}
 	t := list[0]
 	s.entry.Spend(record.Stepping, t)
-	s.endWithholding(t)
+	s.endBuffering(t)
 	s.steps.StepEvent(t, s.Clock)
 }
 

@@ -261,7 +261,7 @@ func (s *State) nextTasksOf(x *loops.Step) (list []*record.Task) {
 	}
 	s.LiveFrom(first.Order, examinedOfRound, func(t *record.Task) bool {
 		_, inGroup := x.Positions[t.Namespace]
-		if !inGroup && s.steps.Of(t) == x && !t.IsWithheld() {
+		if !inGroup && s.steps.Of(t) == x && !t.IsBuffered() {
 			list = append(list, t)
 		}
 		return true

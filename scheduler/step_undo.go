@@ -313,7 +313,7 @@ func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, r
 // first enter their lines, in the order of their supersteps.
 func (s *State) releaseMessagesOf(x *loops.Step) {
 	for x.Held[loops.LoopGate] != nil && s.mayDo(record.Stepping) {
-		s.admit(x.FirstHeld(loops.LoopGate))
+		s.releaseMessage(x.FirstHeld(loops.LoopGate))
 	}
 	for _, t := range s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x }) {
 		if !s.mayDo(record.Stepping) {

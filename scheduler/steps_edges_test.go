@@ -25,7 +25,7 @@ func TestStopWhileARoundWaitsForItsFirstPart(t *testing.T) {
 	}
 }
 
-func TestFailureWithholdsARunningTransaction(t *testing.T) {
+func TestFailureHoldsBackARunningTransaction(t *testing.T) {
 	s := newStepScene(t)
 	s.do(loopOf(1, false))
 	part := s.state.Head("c0").ID
@@ -36,7 +36,7 @@ func TestFailureWithholdsARunningTransaction(t *testing.T) {
 	s.end(part+"/0", record.Blocked)
 	worker := s.state.Worker(s.wantState(part+"/1", record.Running).Worker)
 	s.do(&record.Cancel{ID: part + "/0"})
-	if x := s.wantState(part+"/1", record.Queued); !x.IsWithheld() || worker.Assigned() != 0 {
+	if x := s.wantState(part+"/1", record.Queued); !x.IsBuffered() || worker.Assigned() != 0 {
 		t.Errorf("the transaction passes the failed message, or its worker keeps %d attempts", worker.Assigned())
 	}
 }

@@ -61,7 +61,7 @@ func TestEffectsBeginWithTheStoreOfTheirRound(t *testing.T) {
 	}
 }
 
-func TestLossTakesWithheldEffectsBack(t *testing.T) {
+func TestLossTakesBufferedEffectsBack(t *testing.T) {
 	s := newDefaultScene(t)
 	s.do(loopOf(9, false))
 	s.runToRound(5)
@@ -78,7 +78,7 @@ func TestLossTakesWithheldEffectsBack(t *testing.T) {
 	})
 }
 
-func TestWithheldMessagesKeepTheirOrder(t *testing.T) {
+func TestBufferedMessagesKeepTheirOrder(t *testing.T) {
 	s := newDefaultScene(t)
 	s.do(loopOf(5, false))
 	s.runToRound(5)

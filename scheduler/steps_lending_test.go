@@ -153,7 +153,7 @@ func TestStepListsTheMessagesWithFiles(t *testing.T) {
 	}
 }
 
-func TestWithheldMessagesCountForTheirReceiver(t *testing.T) {
+func TestBufferedMessagesCountForTheirReceiver(t *testing.T) {
 	if record.MaxNamespaceQueue != superstep.MaxReceived || record.MaxLive != superstep.MaxSent {
 		t.Error("the workers have other limits")
 	}
@@ -163,10 +163,10 @@ func TestWithheldMessagesCountForTheirReceiver(t *testing.T) {
 		parts := s.heads()
 		s.do(s.logReport(parts[0].ID, "outside"))
 		s.reload()
-		if got := s.state.steps.WithheldFor["outside"]; got != 1 {
+		if got := s.state.steps.BufferedFor["outside"]; got != 1 {
 			t.Fatalf("%d messages are withheld", got)
 		}
-		s.state.steps.WithheldFor["outside"] += record.MaxNamespaceQueue - 2
+		s.state.steps.BufferedFor["outside"] += record.MaxNamespaceQueue - 2
 		s.do(s.logReport(parts[1].ID, "outside"))
 		s.wantState(parts[1].ID, record.Succeeded)
 		s.state.Step(s.logReport(parts[2].ID, "outside"))

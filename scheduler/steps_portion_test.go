@@ -74,7 +74,7 @@ func TestStepsWakeInPortions(t *testing.T) {
 	if open := len(s.state.steps.Open); open < 2*perEntry {
 		t.Fatalf("one entry leaves only %d steps open", open)
 	}
-	s.part("a", 1) // admits a portion of the messages
+	s.part("a", 1) // releases a portion of the messages
 	s.reload()
 	s.wait(1)
 	s.part("a", 2) // an event at another gate, before the step has its turn to wake

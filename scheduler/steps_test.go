@@ -327,7 +327,7 @@ func TestWatchedMessageIsUnheard(t *testing.T) {
 	}
 }
 
-func TestWithheldMessagesLeaveSpaceForTheirPart(t *testing.T) {
+func TestBufferedMessagesLeaveSpaceForTheirPart(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&record.OpenStep{ID: "a", Group: trio})
 	s.part("a", 0)

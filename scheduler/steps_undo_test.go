@@ -36,7 +36,7 @@ func TestUndoKeepsTheMessagesOfSendersThatStay(t *testing.T) {
 			open(s)
 			part := s.state.Head("c0").ID
 			s.payThroughBank(part)
-			if credit := s.state.Task(part + "/0/0"); credit.State == record.Running { // the failed loop withholds it
+			if credit := s.state.Task(part + "/0/0"); credit.State == record.Running { // the failed loop buffers it
 				s.end(credit.ID, record.Permanent)
 			} else {
 				s.do(&record.Cancel{ID: credit.ID})

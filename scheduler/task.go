@@ -160,7 +160,7 @@ func (s *State) makeLive(t *record.Task) {
 
 // enqueueWhenDue queues a task at once, or when its time comes and its step admits it.
 func (s *State) enqueueWhenDue(t *record.Task) {
-	if s.withholds(t) {
+	if s.buffersMessage(t) {
 		return
 	}
 	if t.NotBefore > s.due() {

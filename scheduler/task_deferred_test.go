@@ -35,7 +35,7 @@ func (s *scene) runAll() {
 	}
 }
 
-func TestLaterTasksFollowAWithheldMessage(t *testing.T) {
+func TestLaterTasksFollowABufferedMessage(t *testing.T) {
 	for level, want := range map[uint64]string{since.RecordedSteps: "> bc0 read a ac0", since.OrderedMessages: "> a ac0 bc0 read"} {
 		s := newSceneOfLevel(t, level)
 		s.do(&record.OpenStep{ID: "a", Group: trio})
@@ -51,7 +51,7 @@ func TestLaterTasksFollowAWithheldMessage(t *testing.T) {
 	}
 }
 
-func TestWithheldMessageDelaysNoOtherSender(t *testing.T) {
+func TestBufferedMessageDelaysNoOtherSender(t *testing.T) {
 	s := newSceneOfLevel(t, since.OrderedMessages)
 	s.do(&record.OpenStep{ID: "a", Group: trio})
 	s.part("a", 0)

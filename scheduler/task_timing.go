@@ -250,7 +250,7 @@ func (s *State) stopWaiting(t *record.Task) {
 	t.Awaiting = false
 	s.namespaces.CountAwaiting(t, -1)
 	s.dependencies.Stop(t)
-	if t.IsWithheld() {
+	if t.IsBuffered() {
 		s.deferredTasks.LeaveGate(t, &s.steps)
 	}
 	if t.IsDeferredTask() {

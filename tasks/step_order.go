@@ -6,8 +6,8 @@ import (
 )
 
 // partTimes finds out whether a message can have overtaken a part in a step without a record. The
-// farm withholds no message of such a step. But a message enters its line when its sender ends, so
-// it is behind all parts that were due before.
+// farm buffers no message of such a step. But a message enters its line when its sender ends, so it
+// is behind all parts that were due before.
 type partTimes struct {
 	firstSent, lastDue   time.Time
 	sender, deferredTask string // the namespaces with these times

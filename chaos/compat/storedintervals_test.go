@@ -256,7 +256,7 @@ func checkStoredRepairs(t *testing.T, farm *dev) {
 }
 
 // checkStoredDeferredTasks undoes a step whose messages have left its group. Then it resumes the
-// queue for which loops, withheld messages and an interrupted step wait.
+// queue for which loops, buffered messages and an interrupted step wait.
 func checkStoredDeferredTasks(t *testing.T, farm *dev) {
 	message := farm.mustRun(t, "task", "list", "--ns", "lent1", "--queue", "later", "-o", "{{.id}}")
 	farm.follow(t, []step{

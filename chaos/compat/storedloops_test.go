@@ -234,7 +234,7 @@ func checkStoredEndedLoops(t *testing.T, farm *dev) {
 }
 
 // checkStoredPausedSteps resumes the queue for which loops wait in the middle of a round, and for
-// which a step withholds its messages.
+// which a step buffers its messages.
 func checkStoredPausedSteps(t *testing.T, farm *dev) {
 	const held = `import "ns/rates"; total *= rates.factor; _ = farm.Send("held0", "Add", 1)`
 	farm.mustRun(t, "queue", "resume", "later")

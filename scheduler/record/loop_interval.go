@@ -67,7 +67,7 @@ type StoreIntervals struct {
 	Drafts   []uint64   // accepted tasks, by position
 	Cursor   uint64     // members that the phase has dealt with
 	Wanted   StoreCause // a reason that a task has given; from the level DefaultStoreIntervals on, also in an ordinary round
-	Withheld WithheldEffects
+	Buffered BufferedEffects
 
 	// These fields explain a slow loop to its user.
 	Cause  StoreCause // of the last early store or ordinary round
@@ -280,10 +280,10 @@ func ActsOutside(needs []string) bool {
 	return kinds.MayWrite(needs) || slices.Contains(needs, kinds.Grant{Access: kinds.Network}.Capability())
 }
 
-// WithheldEffects counts the records of a store interval.
-type WithheldEffects struct{ Count, Bytes uint64 }
+// BufferedEffects counts the records of a store interval.
+type BufferedEffects struct{ Count, Bytes uint64 }
 
-func (e *WithheldEffects) Append(b []byte) []byte {
+func (e *BufferedEffects) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, e.Count), e.Bytes)
 }
 

@@ -86,7 +86,7 @@ type linkPhase byte
 
 const (
 	Arriving linkPhase = iota // it is new, or waits for its dependencies
-	Withheld                  // it is in Step.Held
+	Buffered                  // it is in Step.Held
 	Admitted                  // its step does not keep it from running
 )
 
@@ -117,7 +117,7 @@ func (t *Task) Link() *StepLink {
 }
 
 func (t *Task) IsPart() bool                 { return t.Link() != nil && t.Link().Superstep == 0 }
-func (t *Task) IsWithheld() bool             { return t.Link() != nil && t.Link().Phase == Withheld }
+func (t *Task) IsBuffered() bool             { return t.Link() != nil && t.Link().Phase == Buffered }
 func (t *Task) IsVoid() bool                 { return t.Link() != nil && t.Link().Void }
 func (t *Task) IsOfOtherStep(id string) bool { return t.Link() != nil && t.Link().ID != id }
 
@@ -423,9 +423,9 @@ type FastPathInfo struct {
 	Lost              string // the cause for which the store interval is lost, or empty
 }
 
-// IsCutOff reports whether the cut of its round must cancel a live task. The withheld messages
-// wait for the repair, as after any failure.
-func (t *Task) IsCutOff() bool { return !t.IsWithheld() && !t.Cancelling }
+// IsCutOff reports whether the cut of its round must cancel a live task. The buffered messages wait
+// for the repair, as after any failure.
+func (t *Task) IsCutOff() bool { return !t.IsBuffered() && !t.Cancelling }
 
 // RefuseReplacement returns the answer to a command that would take a member of a running loop to another time.
 func RefuseReplacement(loop, name string) Result {

@@ -219,8 +219,8 @@ func (t *Task) StartsInOrder() bool {
 // For example, a loop has the group shop0 and shop1. Its part in shop0 sends "pay" to the namespace
 // bank, which sends "credit" to a supplier and asks for one licence. The sending of "credit" says:
 //
-//   - from is "bank". While the loop withholds "credit", a later message from the bank to that supplier
-//     waits too.
+//   - from is "bank". While the loop buffers "credit", a later message from the bank to that
+//     supplier waits too.
 //   - stays is true. An undo of the loop does not restore the bank, so it must keep "credit".
 //   - requires has the licence, so "credit" still asks for it after a resumption with other resources.
 type Sending struct {

@@ -52,7 +52,7 @@ import (
 //	earlier jobs             State.dependencies                  awaitsEarlier
 //	its step                 Step.Held                     admit
 //	its start time, backoff  State.delayed                       startDelayed
-//	withheld messages        State.deferredTasks                 releaseDeferredTask
+//	buffered messages        State.deferredTasks                 releaseDeferredTask
 //	its turn                 the lines of its namespaces         enqueueNamespace, enqueueIfFirst
 //	a worker and the limits  the placement, as a candidate       assignCandidates
 //

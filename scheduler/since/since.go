@@ -334,7 +334,7 @@ const (
 	// record/job_batch.go.
 	KeptPlaces = 10
 	// OrderedMessages is the level from which later tasks do not pass the messages that a step
-	// withholds, and from which these messages record their sender. See loops/step_order.go.
+	// buffers, and from which these messages record their sender. See loops/step_order.go.
 	OrderedMessages = 10
 	// KeptMessages is the level from which an undo keeps the messages of senders that it does not
 	// restore. See loops/step_undo.go.
@@ -453,7 +453,7 @@ const (
 	// LentToMessages is the level from which the messages of a plain step get its arguments, and from which steps
 	// and loops keep the files of their messages. See loops/step.go.
 	LentToMessages = 12
-	// CountedSupersteps is the level from which the withheld messages of loops count for the limit
+	// CountedSupersteps is the level from which the buffered messages of loops count for the limit
 	// of their receiver. See roomInSuperstep.
 	CountedSupersteps = 12
 	// CutRounds is the level from which a stopping loop gives up a round that cannot end. See loops/loop.go.

@@ -43,7 +43,7 @@ const (
 )
 
 // selfCancelRound has a removal that cancels a message of the same superstep, which its member has
-// sent to itself. No store interval can withhold that, so the loop repeats the round as an ordinary
+// sent to itself. No store interval can buffer that, so the loop repeats the round as an ordinary
 // one.
 const selfCancelRound = 20
 

@@ -252,8 +252,8 @@ func (c *checker) stepTaskEnded(k *expectedTask) {
 	}
 }
 
-// forgetLostMessages follows a task of a loop that has failed or was cancelled. The loop withholds its
-// other messages to that namespace again, so their lost attempts cannot continue.
+// forgetLostMessages follows a task of a loop that has failed or was cancelled. The loop buffers
+// its other messages to that namespace again, so their lost attempts cannot continue.
 func (c *checker) forgetLostMessages(ended *expectedTask) {
 	for _, k := range ended.step.tasks {
 		if k.namespace != "" && k.namespace == ended.namespace && k.work.op != opPart {

@@ -352,25 +352,25 @@ func hasSource(body []byte) (has bool) {
 // A timer, a request or a task with a chosen ID acts as soon as it exists, so a store interval must
 // not create it. Repeating the round as an ordinary one would be wrong too: random code would draw
 // again, and its rare events would become rarer. So from the level DefaultStoreIntervals on, the
-// task succeeds, and the interval withholds its subtasks, its timers and the removal of its
+// task succeeds, and the interval buffers its subtasks, its timers and the removal of its
 // namespace. The loop stores after that superstep, and these effects begin in the command that
 // decides the store. A removal empties the draft at once, so the store has only what later messages
 // of that superstep have created.
 //
 // Suppose that c3 sets a timer in round 50. The tasks that end after it in that superstep may send
-// messages, and these must keep their place behind those of c3. So the store interval withholds the
+// messages, and these must keep their place behind those of c3. So the store interval buffers the
 // effects of all later reports too.
 
-// EffectsPrefix, the number of a store interval and a counter make the key of the withheld effects
+// EffectsPrefix, the number of a store interval and a counter make the key of the buffered effects
 // of a report.
 const EffectsPrefix = "Sr/"
 
-// maxWithheldBytes limits the effects of one store interval, because one log entry applies them
+// maxBufferedBytes limits the effects of one store interval, because one log entry applies them
 // all.
-const maxWithheldBytes = StorePortions * active.MaxPortion
+const maxBufferedBytes = StorePortions * active.MaxPortion
 
-func readWithheldEffects(r *wire.Reader) record.WithheldEffects {
-	return record.WithheldEffects{Count: r.Uint(), Bytes: r.Uint()}
+func readBufferedEffects(r *wire.Reader) record.BufferedEffects {
+	return record.BufferedEffects{Count: r.Uint(), Bytes: r.Uint()}
 }
 
 // Effects is the content of such a record.
@@ -412,15 +412,16 @@ func DecodeEffects(b []byte) (e Effects, err error) {
 	return e, r.Done()
 }
 
-// WithholdsEffects reports whether the effects of a successful task in a store interval must wait
-// for the store.
-func (x *Step) WithholdsEffects(t *record.Task, c *record.Complete, at record.Moment) bool {
-	followsOthers := x.StoreInterval.Withheld.Count > 0 && len(c.Submits) > 0
+// BuffersEffects reports whether the effects of a successful task in a store interval must wait for
+// the store.
+func (x *Step) BuffersEffects(t *record.Task, c *record.Complete, at record.Moment) bool {
+	followsOthers := x.StoreInterval.Buffered.Count > 0 && len(c.Submits) > 0
 	return at.Level >= since.DefaultStoreIntervals && (followsOthers || earlyEffect(t, c, at) != "")
 }
 
-// WithholdEffects keeps the effects of a successful task, and returns the verdict for the rest of its report.
-func (l *Store) WithholdEffects(x *Step, t *record.Task, v record.Verdict, chunks *blobs.ChunkStore) record.Verdict {
+// BufferEffects keeps the effects of a successful task, and returns the verdict for the rest of its
+// report.
+func (l *Store) BufferEffects(x *Step, t *record.Task, v record.Verdict, chunks *blobs.ChunkStore) record.Verdict {
 	h, c, sender := &x.StoreInterval, v.Report, *t
 	x.CountFastPathSupersteps(&sender, t)
 	e := Effects{Sender: &sender, Report: &record.Complete{Status: record.Success, Submits: c.Submits, Timers: c.Timers, Replies: c.Replies, Removes: c.Removes}}
@@ -431,20 +432,20 @@ func (l *Store) WithholdEffects(x *Step, t *record.Task, v record.Verdict, chunk
 		}
 	}
 	entry := e.record()
-	l.Rec.Put(x.effectsKey(h.Withheld.Count), entry)
-	h.Withheld.Count++
-	h.Withheld.Bytes += uint64(len(entry))
+	l.Rec.Put(x.effectsKey(h.Buffered.Count), entry)
+	h.Buffered.Count++
+	h.Buffered.Bytes += uint64(len(entry))
 
 	rest := *c
 	rest.Submits, rest.Timers, rest.Replies, rest.Removes = nil, nil, nil, false
 	return record.Verdict{Report: &rest, Checked: v.Checked}
 }
 
-// TakeEffects removes the withheld effects of a store interval, and returns them in the order of
+// TakeEffects removes the buffered effects of a store interval, and returns them in the order of
 // their reports. The chunks of their arguments last until the end of the command. It panics if a
 // record is damaged.
 func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) {
-	for i := range x.StoreInterval.Withheld.Count {
+	for i := range x.StoreInterval.Buffered.Count {
 		e, err := DecodeEffects(l.Rec.Get(x.effectsKey(i)))
 		if err != nil {
 			panic("scheduler: record of withheld effects: " + err.Error())
@@ -455,15 +456,15 @@ func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) 
 		}
 		list = append(list, e)
 	}
-	x.StoreInterval.Withheld = record.WithheldEffects{}
+	x.StoreInterval.Buffered = record.BufferedEffects{}
 	return list
 }
 
-// outgrowsStoreInterval reports whether a task has done what no store interval can withhold. n is
-// its namespace.
+// outgrowsStoreInterval reports whether a task has done what no store interval can buffer. n is its
+// namespace.
 //
 // A task that waits or lacks an import has spoilt its draft, but workers begin no draft with such
-// code (Complete.Undraftable). A withheld removal would cancel the messages of its namespace to
+// code (Complete.Undraftable). A buffered removal would cancel the messages of its namespace to
 // itself too late. The calls of a fast-path run are no tasks, so no subtask can depend on them.
 func (d *DraftHolders) outgrowsStoreInterval(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
 	switch {
@@ -476,11 +477,11 @@ func (d *DraftHolders) outgrowsStoreInterval(x *Step, t *record.Task, c *record.
 	case x.ReportsFastPath(t) && x.DependsOnCall(c.Submits):
 		return true
 	case !c.Removes:
-		return x.StoreInterval.Withheld.Bytes > maxWithheldBytes && len(c.Submits) > 0
+		return x.StoreInterval.Buffered.Bytes > maxBufferedBytes && len(c.Submits) > 0
 	}
 	next := x.FirstHeld(LoopGate)
-	isSuperstepAdmitted := next == nil || next.Link().Superstep > x.Superstep
-	meetsOwnMessage := c.Undraftable || !isSuperstepAdmitted || slices.ContainsFunc(n.Tasks[1:], (*record.Task).IsOwnMessage)
+	isSuperstepReleased := next == nil || next.Link().Superstep > x.Superstep
+	meetsOwnMessage := c.Undraftable || !isSuperstepReleased || slices.ContainsFunc(n.Tasks[1:], (*record.Task).IsOwnMessage)
 	return meetsOwnMessage || !d.Workers.Get(t.Worker).KnowsFallbacks()
 }
 

@@ -35,7 +35,7 @@ func (l *Store) StoreRounds(x *Step, done uint64, at record.Moment) {
 func (x *Step) AllHaveVoted() bool { return len(x.PositionsWith(memberVoted)) == len(x.Group) }
 
 // NextSuperstep returns the superstep that follows an empty one. Several can be empty: if a request
-// expires while the loop still withholds it, the only task left is its reply, two supersteps behind
+// expires while the loop still buffers it, the only task left is its reply, two supersteps behind
 // the parts. No further event would then come to advance the loop.
 func (x *Step) NextSuperstep(level uint64) uint64 {
 	if level < since.SkippedSupersteps {
@@ -292,6 +292,6 @@ func (r *RoundCutter) isCutOver(x *Step) bool {
 		return true
 	}
 	mayCreateParts := x.LacksParts() && !x.Refused
-	mayRun := func(t *record.Task) bool { return !t.IsWithheld() }
+	mayRun := func(t *record.Task) bool { return !t.IsBuffered() }
 	return x.NeedsRepair() && !mayCreateParts && !slices.ContainsFunc(r.tasksOf(x), mayRun)
 }

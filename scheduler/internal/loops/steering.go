@@ -319,7 +319,7 @@ func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 		case !t.Awaiting:
 			return false, false
 		default:
-			awaitsOutside = awaitsOutside || (!t.IsWithheld() && len(t.Awaits()) > 0)
+			awaitsOutside = awaitsOutside || (!t.IsBuffered() && len(t.Awaits()) > 0)
 		}
 	}
 	return true, awaitsOutside

@@ -685,7 +685,7 @@ func (x *Step) MayLoseLetterFiles(workers []*record.Worker, level uint64) bool {
 }
 
 // DescribeSuperstepBlock returns a text if all tasks of a superstep are in farm.Wait while the loop
-// withholds messages, and otherwise "". Only a task outside the loop could end that wait.
+// buffers messages, and otherwise "". Only a task outside the loop could end that wait.
 func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.Task) string {
 	if !x.IsLoop() || len(x.Held) == 0 {
 		return ""
@@ -764,8 +764,8 @@ func (d *DraftHolders) CountReturnedFastPathMembers(w *record.Worker) {
 // RecordRoute marks a new subtask outside all steps, if it may have to follow a message of its sender.
 func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
 	r := record.Route{From: parent.Namespace, To: t.Namespace}
-	hasWithheld := len(f.OfSteps[r])+len(f.OfLoops[r]) > 0
-	if hasWithheld && t.Link() == nil && !t.StartsLate() && !t.Source().Tied() {
+	hasBuffered := len(f.OfSteps[r])+len(f.OfLoops[r]) > 0
+	if hasBuffered && t.Link() == nil && !t.StartsLate() && !t.Source().Tied() {
 		t.EnsureOptions().Sending = &record.Sending{From: r.From}
 	}
 }

@@ -60,23 +60,24 @@ func (x *Step) FirstHeld(gate int) *record.Task {
 	return nil
 }
 
-// CountWithheld adds a withheld message to the number of its receiver (by is 1), or subtracts it (-1).
-func (l *Store) CountWithheld(t *record.Task, by int) {
+// CountBuffered adds a buffered message to the number of its receiver (by is 1), or subtracts it
+// (-1).
+func (l *Store) CountBuffered(t *record.Task, by int) {
 	if !t.Link().InLoop || t.Namespace == "" {
 		return
 	}
-	if l.WithheldFor == nil {
-		l.WithheldFor = map[string]int{}
+	if l.BufferedFor == nil {
+		l.BufferedFor = map[string]int{}
 	}
-	record.AddToCount(l.WithheldFor, t.Namespace, by)
+	record.AddToCount(l.BufferedFor, t.Namespace, by)
 }
 
-// LeaveGate takes a withheld message from its gate.
+// LeaveGate takes a buffered message from its gate.
 func (f *DeferredTasks) LeaveGate(t *record.Task, steps *Store) {
 	x := steps.Of(t)
 	gate := x.GateOf(t)
 	heap.Remove(x.Held[gate], HeldMessage{t})
-	steps.CountWithheld(t, -1)
+	steps.CountBuffered(t, -1)
 	if len(*x.Held[gate]) == 0 {
 		delete(x.Held, gate)
 		f.closeGate(t.Namespace, x)
@@ -89,7 +90,7 @@ func (f *DeferredTasks) LeaveGate(t *record.Task, steps *Store) {
 	x.Admitted++
 }
 
-// closeGate records that a step withholds no more messages to a namespace.
+// closeGate records that a step buffers no more messages to a namespace.
 func (f *DeferredTasks) closeGate(name string, x *Step) {
 	f.Gates[name] = slices.DeleteFunc(f.Gates[name], func(y *Step) bool { return y == x })
 	if len(f.Gates[name]) == 0 {
@@ -110,8 +111,8 @@ func (x *Step) LivePart(position int, tasks active.TaskTable, level uint64) *rec
 	return t
 }
 
-// WakeWithholding lets each plain step that withholds messages check its gates in the next entry.
-func (l *Store) WakeWithholding(now int64) {
+// WakeBuffering lets each plain step that buffers messages check its gates in the next entry.
+func (l *Store) WakeBuffering(now int64) {
 	var ids []string
 	for id, x := range l.Open { // sorted below
 		if !x.IsLoop() && len(x.Held) > 0 {
@@ -125,8 +126,9 @@ func (l *Store) WakeWithholding(now int64) {
 	}
 }
 
-// PartAdmits reports whether a message of a plain step can enter the line of a namespace of the group.
-func (x *Step) PartAdmits(position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
+// PartReleases reports whether a message of a plain step can enter the line of a namespace of the
+// group.
+func (x *Step) PartReleases(position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
 	part := x.LivePart(position, tasks, level)
 	if part.Link() == nil || part.IsOfOtherStep(x.ID) {
 		return x.Sealed || x.Members[position]&partExpected == 0
@@ -135,10 +137,10 @@ func (x *Step) PartAdmits(position int, tasks active.TaskTable, namespaces *name
 	return part.Blocked() || (n != nil && n.Has(part))
 }
 
-// GateIsOpen is PartAdmits, but the messages of a named step also wait for the end of a part that is in
-// the line. That part can still fail, and the messages behind it would then run without it.
+// GateIsOpen is PartReleases, but the messages of a named step also wait for the end of a part that
+// is in the line. That part can still fail, and the messages behind it would then run without it.
 func (l *Store) GateIsOpen(x *Step, position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
-	if !x.PartAdmits(position, tasks, namespaces, level) {
+	if !x.PartReleases(position, tasks, namespaces, level) {
 		return false
 	}
 	if !l.HoldsBackMessages(x) {
@@ -153,9 +155,10 @@ func (l *Store) HoldsBackMessages(x *Step) bool {
 	return l.Adoption.HasBegun() && record.IsChosen(x.ID)
 }
 
-// MissesPart reports whether a message to a member must not run, because the part there has failed, was cancelled
-// or has not come. A withheld message would block its namespace for ever. So it fails, and the next command of
-// the step revives it. A request or a reply cannot fail without an effect, so it runs.
+// MissesPart reports whether a message to a member must not run, because the part there has failed,
+// was cancelled or has not come. A buffered message would block its namespace for ever. So it
+// fails, and the next command of the step revives it. A request or a reply cannot fail without an
+// effect, so it runs.
 func (l *Store) MissesPart(x *Step, t *record.Task, tasks active.TaskTable) bool {
 	position := x.Positions[t.Namespace]
 	if x.Members[position]&PartSucceeded != 0 || t.Source() != source.Message || !l.HoldsBackMessages(x) {
@@ -178,7 +181,7 @@ func (x *Step) CheckAllGates() {
 	slices.Sort(x.Gates)
 }
 
-// maxUrgentParts is the number of live parts up to which a step with withheld messages can add
+// maxUrgentParts is the number of live parts up to which a step with buffered messages can add
 // parts to a full account of memory.
 const maxUrgentParts = 64
 
@@ -188,8 +191,8 @@ func (l *Store) NeedsPart(id string) bool {
 	return x != nil && len(x.Held) > 0 && x.Parts < maxUrgentParts
 }
 
-// DescribeWithheld returns the text of WaitsFor for a withheld message.
-func (l *Store) DescribeWithheld(t *record.Task) string {
+// DescribeBuffered returns the text of WaitsFor for a buffered message.
+func (l *Store) DescribeBuffered(t *record.Task) string {
 	switch x := l.Of(t); {
 	case x.NeedsRepair():
 		return "the repair of loop " + x.ID
@@ -200,17 +203,17 @@ func (l *Store) DescribeWithheld(t *record.Task) string {
 	}
 }
 
-// A step withholds messages outside all lines (scheduler/step_order.go), so later tasks could pass
+// A step buffers messages outside all lines (scheduler/step_order.go), so later tasks could pass
 // them. From the level OrderedMessages on, such a task is deferred: it also waits outside the
 // lines, until the messages that it must not pass have entered theirs.
 //
-// Suppose that a sends the price 100 to b, and the step withholds it until b's part has come. Then a
+// Suppose that a sends the price 100 to b, and the step buffers it until b's part has come. Then a
 // sends 200, in another step or in none. That message follows, or b would end with the older price.
-// A client then submits a cell that reads the price. It follows too, because without the withholding
+// A client then submits a cell that reads the price. It follows too, because without the buffering
 // it would have run behind both messages. So a task that would enter a line follows:
 //
-//   - an earlier withheld message on its route, that is, with the same sender and receiver;
-//   - an earlier withheld message that is due: only the next portion, or the end of the receiver's
+//   - an earlier buffered message on its route, that is, with the same sender and receiver;
+//   - an earlier buffered message that is due: only the next portion, or the end of the receiver's
 //     part, keeps it out of that line;
 //   - an earlier deferred task for that line.
 //
@@ -219,16 +222,16 @@ func (l *Store) DescribeWithheld(t *record.Task) string {
 //
 // Other work in the group of a running loop waits here too, see steering.go.
 //
-// A loop can withhold a message for hours, and after a failure until its repair, which may need the
+// A loop can buffer a message for hours, and after a failure until its repair, which may need the
 // receiver. So the later messages on that route wait aside, where they delay no other task.
 
 // DeferredTasks has the deferred tasks and the messages that they can wait for. All of it follows
 // from the records of the tasks.
 type DeferredTasks struct {
 	ByLine map[string][]*record.Task // by their place; without those that wait aside
-	Gates  map[string][]*Step        // the plain steps that withhold messages to a namespace
+	Gates  map[string][]*Step        // the plain steps that buffer messages to a namespace
 
-	OfSteps routeList // the withheld messages of plain steps
+	OfSteps routeList // the buffered messages of plain steps
 	OfLoops routeList // the messages with Sending.InSuperstep, and the deferred tasks that wait aside for them
 
 	Changed []string // lines whose first deferred task may have its turn; empty between commands
@@ -354,7 +357,7 @@ func (f *DeferredTasks) HasEarlierIn(name string, t *record.Task, place uint64, 
 	return false
 }
 
-// PlaceOf returns the place that a task which is not withheld would have among the deferred tasks.
+// PlaceOf returns the place that a task which is not buffered would have among the deferred tasks.
 func (l *Store) PlaceOf(t *record.Task) uint64 {
 	if x := l.Of(t); x != nil && t.IsPart() && !x.IsLoop() {
 		if first := x.FirstHeld(x.GateOf(t)); first != nil {

@@ -58,7 +58,7 @@ type Store struct {
 	Pending []*Step // for advanceStep
 	Dirty   []*Step
 
-	WithheldFor map[string]int // withheld messages of loops by their receiver
+	BufferedFor map[string]int // buffered messages of loops by their receiver
 
 	Adoption record.Adoption // tells whether steps leave receipts
 	Journals JournalStore
@@ -391,7 +391,7 @@ const (
 	tagFastPathBackoff = 31
 	tagSlotReservation = 35
 	tagCadence         = 40
-	tagWithheld        = 41
+	tagBuffered        = 41
 	tagCatchUp         = 42
 	tagExit            = 50
 	tagSteering        = 55
@@ -429,8 +429,8 @@ func (x *Step) appendTagged(b []byte) []byte {
 	if c := &x.StoreInterval.Cadence; *c != (record.Cadence{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCadence), c.Append(nil))
 	}
-	if e := &x.StoreInterval.Withheld; e.Count > 0 {
-		b = wire.AppendBytes(wire.AppendUint(b, tagWithheld), e.Append(nil))
+	if e := &x.StoreInterval.Buffered; e.Count > 0 {
+		b = wire.AppendBytes(wire.AppendUint(b, tagBuffered), e.Append(nil))
 	}
 	if c := &x.StoreInterval.CatchUp; *c != (record.Recovery{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.Append(nil))
@@ -471,8 +471,8 @@ func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
 		x.SlotReservation.read(value)
 	case tagCadence:
 		x.StoreInterval.Cadence = readCadence(value)
-	case tagWithheld:
-		x.StoreInterval.Withheld = readWithheldEffects(value)
+	case tagBuffered:
+		x.StoreInterval.Buffered = readBufferedEffects(value)
 	case tagCatchUp:
 		x.StoreInterval.CatchUp = readCatchUp(value)
 	case tagExit:

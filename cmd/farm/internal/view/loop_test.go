@@ -7,7 +7,7 @@ import (
 	"farm/tasks"
 )
 
-func TestRepairHearsOfWithheldMessages(t *testing.T) {
+func TestRepairHearsOfBufferedMessages(t *testing.T) {
 	for messages, want := range []bool{false, true} {
 		got := otherCodeWarning(&tasks.Loop{ID: "heat", State: tasks.Failed, Rounds: 9, Messages: messages})
 		if strings.Contains(got, "waits behind them") != want {
