@@ -88,13 +88,13 @@ func (m Message) Send(method any, args ...any) string { return m.send("Message.S
 // send is the one way of all messages. The name of the exported function begins its panics.
 func (m Message) send(function string, method any, args []any) string {
 	check(function, m.checkTies())
-	letter := host.Letter{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
+	message := host.DirectMessage{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
 	options := description{Task: m.task, Needs: m.needs}
 	options.Namespace, options.Call = "", ""
 	if !reflect.ValueOf(options).IsZero() { // only a message without options can be posted
-		letter.Options = options
+		message.Options = options
 	}
-	id, err := host.CurrentSender(function).Send(letter)
+	id, err := host.CurrentSender(function).Send(message)
 	check(function, err)
 	return id
 }

@@ -329,7 +329,7 @@ func (s *State) considerFastPath(x *loops.Step) {
 	if s.Level < since.FastPathRounds || h.Phase != record.Drafting || !mayPay {
 		return
 	}
-	if !s.callsPassFreely(x) || !s.holders.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseLetterFiles(s.workers.List, s.Level) {
+	if !s.callsPassFreely(x) || !s.holders.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseDirectMessageFiles(s.workers.List, s.Level) {
 		return
 	}
 	s.Order++

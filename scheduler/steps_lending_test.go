@@ -108,11 +108,11 @@ func TestLoopWithFilesAvoidsFastPathsOnEarlierWorkers(t *testing.T) {
 		c.Task.Body = encodedWork(t, &api.Work{KeepFiles: keepsFiles})
 		s.do(c)
 		x, w := s.state.steps.Open["l"], *s.state.workers.Get("w")
-		if x.MayLoseLetterFiles([]*record.Worker{&w}, s.state.Level) {
+		if x.MayLoseDirectMessageFiles([]*record.Worker{&w}, s.state.Level) {
 			t.Error("a worker of this release would lose files")
 		}
 		w.Node, w.Has = "", slices.DeleteFunc(slices.Clone(w.Has), func(has string) bool { return has == fmt.Sprint("level:", since.LentToMessages) })
-		if got := x.MayLoseLetterFiles([]*record.Worker{&w}, s.state.Level); got != keepsFiles {
+		if got := x.MayLoseDirectMessageFiles([]*record.Worker{&w}, s.state.Level); got != keepsFiles {
 			t.Errorf("with keepsFiles=%t, an earlier worker would lose files: %t", keepsFiles, got)
 		}
 	}

@@ -203,7 +203,7 @@ var limitTables = []struct {
 		{"rounds of a [loop](../loops.md#rounds)", "scheduler/record.MaxRounds", "number"},
 		{"`--store-every`", "tasks.maxStoreEvery", "time"},
 		{"messages of all [rounds without tasks](../loops.md#rounds-without-tasks) in the leader's memory; more become tasks", "replica/internal/leases.fastPathMemory", "bytes"},
-		{"messages of one loop in such rounds that are on their way at once", "replica/internal/leases.maxSuperstepLetters", "number"},
+		{"messages of one loop in such rounds that are on their way at once", "replica/internal/leases.maxSuperstepDirectMessages", "number"},
 		{"output that a loop keeps; the oldest goes first", "scheduler/record.MaxJournalOutput", "bytes"},
 		{"values of a loop's rounds; further ones thin the series", "scheduler/internal/loops.MaxPoints", "number"},
 		{"created files that a loop keeps; the oldest go first", "scheduler/internal/loops.maxJournalFileBytes", "bytes"},

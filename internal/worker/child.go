@@ -65,13 +65,13 @@ type engine interface {
 
 // host contains the functions and streams that an engine uses.
 type host struct {
-	stdout, stderr io.Writer
-	progress       func(done, total int) // safe for concurrent use
-	nextInput      func()                // announces each call of a function after the first
-	nextLetter     func()                // see letters.go
-	stuck          func(*response)       // sends the response if run cannot return; called by another goroutine
-	gauge          *gcpace.Gauge         // can be nil
-	limits         childLimits
+	stdout, stderr    io.Writer
+	progress          func(done, total int) // safe for concurrent use
+	nextInput         func()                // announces each call of a function after the first
+	nextDirectMessage func()                // see directmessage.go
+	stuck             func(*response)       // sends the response if run cannot return; called by another goroutine
+	gauge             *gcpace.Gauge         // can be nil
+	limits            childLimits
 
 	// checkpoint saves data as the checkpoint of an input, or loads that checkpoint if data is empty.
 	checkpoint func(ctx context.Context, input int, data []byte) ([]byte, error)
@@ -119,7 +119,7 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 	gauge := gcpace.NewGauge(c.announce)
 	c.in = bufio.NewReaderSize(quietpipe.NewReader(requestFD), frame.ReadAhead)
 	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
-	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, nextLetter: c.nextLetter, stuck: stuck, limits: l, checkpoint: c.checkpoint, gauge: gauge})
+	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, nextDirectMessage: c.nextDirectMessage, stuck: stuck, limits: l, checkpoint: c.checkpoint, gauge: gauge})
 	gauge.Zero()
 	usualProcessors, cpus := runtime.GOMAXPROCS(0), 0
 	if err := c.send(frameReady, func(b []byte) []byte { return frame.AppendStrings(b, denied) }); err != nil {

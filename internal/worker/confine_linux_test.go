@@ -209,7 +209,7 @@ func probeKernel(what string) string {
 	if _, _, errno := syscall.Syscall(unix.SYS_CLONE3, 0, 0, 0); errno != unix.ENOSYS {
 		wrong = append(wrong, "clone3: "+errnoName(errno))
 	}
-	if !quietpipe.IsEmpty(1) { // each exchange would have only one letter
+	if !quietpipe.IsEmpty(1) { // each exchange would have only one direct message
 		wrong = append(wrong, "the child cannot see that it has no output")
 	}
 	slices.Sort(wrong)

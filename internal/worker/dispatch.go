@@ -298,7 +298,7 @@ func newRequest(a *runner.Attempt) *request {
 		req.strict = a.JobSpec.GetStrict() && !kinds.Of(a.JobSpec.GetKind(), a.JobSpec.GetHandler()).Has(kinds.Code)
 	case wk.IsMessage:
 		req.call, req.inputs, req.encoded, req.message, req.strict = wk.Call, wk.Inputs, wk.Encoded, true, true
-		req.further = listLetters(a)
+		req.further = listDirectMessages(a)
 	case wk.Set != nil:
 		req.set, req.value, req.strict = wk.Set.Key, wk.Set.Json, wk.Set.Strict
 	default:

@@ -49,17 +49,17 @@ type liveEngine struct {
 	sources subtask.Sources // checks the subtasks of programs
 
 	// These fields serve answerAll.
-	nextLetter     func()
-	mayBeginLetter func(began time.Time, allocated int64) bool
-	usedCheckpoint atomic.Bool
-	allocations    gcpace.AllocationCounter
+	nextDirectMessage     func()
+	mayBeginDirectMessage func(began time.Time, allocated int64) bool
+	usedCheckpoint        atomic.Bool
+	allocations           gcpace.AllocationCounter
 }
 
 // maxPrograms is the number of analysed programs after which a child discards all of them.
 const maxPrograms = 64
 
 func newLiveEngine(h host) engine {
-	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}, nextLetter: h.nextLetter, mayBeginLetter: protocol.MayBeginLetter}
+	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}, nextDirectMessage: h.nextDirectMessage, mayBeginDirectMessage: protocol.MayBeginDirectMessage}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
 		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, OmitsJSON: e.omitsJSON},

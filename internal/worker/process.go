@@ -203,7 +203,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	}
 	req.place = p.places.Pass(req.place)
 	if len(req.further) > 0 {
-		p.output.Hold(protocol.LettersTime)
+		p.output.Hold(protocol.DirectMessagesTime)
 	}
 	if n, err := p.writeRequest(req.large, parts); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
@@ -259,8 +259,8 @@ func (p *process) awaitResponse(req *request, progress func(body []byte) error) 
 		switch t {
 		case frameNextInput:
 			p.link.NextInput()
-		case frameNextLetter:
-			if err := p.beginLetter(req); err != nil {
+		case frameNextDirectMessage:
+			if err := p.beginDirectMessage(req); err != nil {
 				return nil, err
 			}
 		case frameCheckpoint:

@@ -35,13 +35,13 @@ const (
 
 // Types of frames from a child.
 const (
-	frameReady      = 1
-	frameResponse   = 2
-	frameProgress   = 3
-	frameNextInput  = 7  // the function is called with another input, see inputs.go
-	frameCheckpoint = 8  // see checkpoint.go
-	framePhase      = 9  // see memory.go
-	frameNextLetter = 10 // see letters.go
+	frameReady             = 1
+	frameResponse          = 2
+	frameProgress          = 3
+	frameNextInput         = 7  // the function is called with another input, see inputs.go
+	frameCheckpoint        = 8  // see checkpoint.go
+	framePhase             = 9  // see memory.go
+	frameNextDirectMessage = 10 // see directmessage.go
 )
 
 // delta is an encodable delta.
@@ -148,8 +148,8 @@ type request struct {
 
 	yieldAfter time.Duration // see mapjob.YieldAfter
 
-	further   []letter // see letters.go
-	announced int      // how many of them the child has announced; not sent
+	further   []directMessage // see directmessage.go
+	announced int             // how many of them the child has announced; not sent
 
 	set   string // name of the variable to set to value, instead of running source
 	value []byte
@@ -218,7 +218,7 @@ func (req *request) append(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendBool(b, req.mayKeep)
 	b = wire.AppendBool(b, req.mustCollect)
 	b = wire.AppendBool(b, req.omitsJSON)
-	b = appendLetters(frame.AppendStrings(b, req.receivers), req.further, g)
+	b = appendDirectMessages(frame.AppendStrings(b, req.receivers), req.further, g)
 	b = frame.AppendMap(req.stage.Append(b), req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
 	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)
@@ -251,7 +251,7 @@ func readRequest(body []byte) (*request, error) {
 	req.mayKeep = r.Bool()
 	req.mustCollect = r.Bool()
 	req.omitsJSON = r.Bool()
-	req.receivers, req.further = frame.ReadStrings(r), readLetters(r)
+	req.receivers, req.further = frame.ReadStrings(r), readDirectMessages(r)
 	req.stage = arguments.ReadStage(r)
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)
@@ -285,7 +285,7 @@ type response struct {
 	imported     map[string]namespace.Delta // changes of imported namespaces
 	submitted    [][]byte                   // submitted tasks, as encoded api.Submit messages
 	votesToStop  bool
-	skipsLast    bool // the last announced letter has not begun, because it lacks something
+	skipsLast    bool // the last announced direct message has not begun, because it lacks something
 
 	patched       map[string]*attempts.LargeItem // results of the patches; not sent
 	reservedBytes int64                          // bytes of the worker's responseMemory that the response uses; not sent

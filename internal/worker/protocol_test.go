@@ -14,7 +14,7 @@ func TestFramesRoundTrip(t *testing.T) {
 		{mode: loadNothing, task: "t", namespace: "s", attempt: 3, files: map[string][]byte{"f": []byte("x")}, args: map[string]string{"a": "1", "b": ""}, source: "x", call: "f", inputs: [][]byte{[]byte("1"), []byte("[2]")}, first: 9,
 			results: map[string][]byte{"x": []byte("1")}, missing: map[string][]byte{"y": []byte("it failed")}},
 		{mode: loadAll, items: map[string][]byte{"v/x": []byte("1"), "d/f": []byte("2")}, fold: true},
-		{message: true, omitsJSON: true, further: []letter{{task: "t", call: "f", inputs: [][]byte{nil}, encoded: [][]byte{{1}}}}},
+		{message: true, omitsJSON: true, further: []directMessage{{task: "t", call: "f", inputs: [][]byte{nil}, encoded: [][]byte{{1}}}}},
 		{mode: loadDelta, delta: delta{Put: map[string][]byte{"v/x": []byte("1")}, Delete: []string{"v/a", "v/b"}}, set: "x", value: []byte("7")},
 	}
 	for _, req := range orders {

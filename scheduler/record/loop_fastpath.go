@@ -90,10 +90,10 @@ type AdvanceFastPath struct {
 	// whose fate it does not know.
 	Serial uint64
 
-	Round   uint64 // the newest that has begun
-	Letters uint64 // messages that were delivered since the last command
-	Slowest int64  // duration of the longest round that has ended since then
-	Notes   []FastPathNote
+	Round          uint64 // the newest that has begun
+	DirectMessages uint64 // messages that were delivered since the last command
+	Slowest        int64  // duration of the longest round that has ended since then
+	Notes          []FastPathNote
 
 	End  *FastPathEnd // nil unless Round is the last one of the fast-path run
 	Lost string       // the cause for which the store interval is lost, or empty
@@ -118,7 +118,7 @@ type FastPathEnd struct {
 func (c *AdvanceFastPath) AppendTo(b []byte) []byte {
 	b = wire.AppendString(append(b, cmdAdvanceFastPath), c.Loop)
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.FastPath), c.Serial), c.Round)
-	b = wire.AppendString(wire.AppendInt(wire.AppendUint(b, c.Letters), c.Slowest), c.Lost)
+	b = wire.AppendString(wire.AppendInt(wire.AppendUint(b, c.DirectMessages), c.Slowest), c.Lost)
 	b = wire.AppendUint(b, uint64(len(c.Notes)))
 	for _, n := range c.Notes {
 		b = wire.AppendUint(wire.AppendUint(b, n.Round), n.Position)
@@ -133,7 +133,7 @@ func (c *AdvanceFastPath) AppendTo(b []byte) []byte {
 }
 
 func readAdvanceFastPath(r *wire.Reader) *AdvanceFastPath {
-	c := &AdvanceFastPath{Loop: r.String(), FastPath: r.Uint(), Serial: r.Uint(), Round: r.Uint(), Letters: r.Uint(), Slowest: r.Int(), Lost: r.String()}
+	c := &AdvanceFastPath{Loop: r.String(), FastPath: r.Uint(), Serial: r.Uint(), Round: r.Uint(), DirectMessages: r.Uint(), Slowest: r.Int(), Lost: r.String()}
 	for range r.Count() {
 		c.Notes = append(c.Notes, FastPathNote{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
 	}

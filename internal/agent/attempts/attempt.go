@@ -57,11 +57,12 @@ type Attempt struct {
 	// leader does not know it. Nobody can watch its output. Its messages keep their arguments,
 	// however large, because most never enter a report.
 	OnFastPath bool
-	// Further has the letters that follow Work on the fast path. The executor may deliver some of
-	// them together with Work, in one exchange with its process. It takes them in order, and sets
-	// FurtherBegun to the number that it has begun. It stops at a failure, so only the last of
-	// these letters can have failed. Each letter gets the whole timeout, and its own limits.
-	Further      []superstep.Letter
+	// Further has the direct messages that follow Work on the fast path. The executor may deliver
+	// some of them together with Work, in one exchange with its process. It takes them in order,
+	// and sets FurtherBegun to the number that it has begun. It stops at a failure, so only the
+	// last of these direct messages can have failed. Each direct message gets the whole timeout,
+	// and its own limits.
+	Further      []superstep.DirectMessage
 	FurtherBegun int
 	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
 

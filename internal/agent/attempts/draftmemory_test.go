@@ -12,7 +12,7 @@ import (
 const mib = 1 << 20
 
 // memoryTest runs the tasks of loops in many namespaces, on a worker that offers 100 MiB. The first
-// letter of a namespace names its loop, and is the number of its store interval.
+// direct message of a namespace names its loop, and is the number of its store interval.
 type memoryTest struct {
 	*Tracker
 	t     *testing.T

@@ -21,9 +21,9 @@ import (
 //	fastpath.go            joining, leaving and losing a fast-path run
 //	fastpath_superstep.go  the leader's batches, and the answers
 //	fastpath_call.go       the calls of a member
-//	fastpath_letter.go     which messages can pass outside the log
-//	fastpath_flood.go      the limits on the letters of a superstep
-//	fastpath_files.go      the files of letters
+//	fastpath_message.go    which messages can pass outside the log
+//	fastpath_flood.go      the limits on the direct messages of a superstep
+//	fastpath_files.go      the files of direct messages
 //	fastpath_note.go       output and values for the journal
 //	fastpath_report.go     the task that brings the last round back into the log
 
@@ -49,21 +49,22 @@ type fastPath struct {
 	stream uint64          // on which that batch has arrived
 
 	busy      int            // members that have a call
-	delivered uint64         // letters of the superstep
+	delivered uint64         // direct messages of the superstep
 	exit      superstep.Exit // the greatest one so far
 	ended     bool           // the leader has sent superstep.End
 	unheard   bool           // the leader lacks the notes of the last superstep
 
-	// These fields describe the letters that the superstep has sent to members on this worker.
+	// These fields describe the direct messages that the superstep has sent to members on this
+	// worker.
 	local      uint64 // their number
 	localBytes int
-	lastLocal  superstep.Letter
+	lastLocal  superstep.DirectMessage
 
 	sent sentCounts // by the members on this worker, in the last superstep
 
 	// These lists are empty between two uses. They only save allocations.
-	outgoing []superstep.Letter   // for answerIfDone
-	senders  [][]superstep.Letter // for deliver
+	outgoing []superstep.DirectMessage   // for answerIfDone
+	senders  [][]superstep.DirectMessage // for deliver
 }
 
 // hasBegun reports whether a call may have changed a draft.
@@ -82,16 +83,16 @@ type member struct {
 
 	// These fields describe the present round.
 	report Report   // of the part, or of the call that has failed
-	files  []Report // of the letters that have created files
+	files  []Report // of the direct messages that have created files
 	failed bool
 	voted  bool
 
 	// These fields describe the last superstep.
-	inbox   []superstep.Letter
-	begun   int                // letters of the inbox that earlier calls have delivered
-	sent    []*api.Submit      // all subtasks
-	letters []superstep.Letter // the same subtasks, as far as they are letters
-	notes   notes
+	inbox          []superstep.DirectMessage
+	begun          int                       // direct messages of the inbox that earlier calls have delivered
+	sent           []*api.Submit             // all subtasks
+	directMessages []superstep.DirectMessage // the same subtasks, as far as they are direct messages
+	notes          notes
 }
 
 // openingWait is the extra time for which a task that opens a fast-path run waits for a slot. The
@@ -181,7 +182,7 @@ func (t *Tracker) meetFastPath(m *member) {
 }
 
 // loseMember gives up the draft of a member. While supersteps run, the other members depend on its
-// letters.
+// direct messages.
 func (t *Tracker) loseMember(m *member, cause string) {
 	if s := m.fastPath; s.hasBegun() && !s.ended {
 		t.loseFastPath(s, cause)

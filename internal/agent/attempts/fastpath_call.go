@@ -22,12 +22,12 @@ type patterns struct {
 	partWork, messageWork *api.Work
 
 	// In fast-path run 2c, the member at position 3 has the part "loop/r7-3-2c" in round 7, and its
-	// first letter is "loop/m2c-3-1". No other task has these IDs, so the IDs of their subtasks are
-	// free too.
-	loop                     string // with the slash
-	afterRound, beforeLetter string
-	numbered                 uint64             // letters that earlier calls have delivered in the fast-path run
-	furtherTask              func(i int) string // for Attempt.FurtherTask
+	// first direct message is "loop/m2c-3-1". No other task has these IDs, so the IDs of their
+	// subtasks are free too.
+	loop                            string // with the slash
+	afterRound, beforeDirectMessage string
+	numbered                        uint64             // direct messages that earlier calls have delivered in the fast-path run
+	furtherTask                     func(i int) string // for Attempt.FurtherTask
 }
 
 // patternsOf takes over the assignment of a task that has opened a fast-path run.
@@ -44,7 +44,7 @@ func patternsOf(in *api.Assign, work *api.Work) patterns {
 	loop, _, _ := strings.Cut(in.Task, "/")
 	fastPath, position := strconv.FormatUint(place.OpensSprint, 36), strconv.Itoa(int(place.Position))
 	p := patterns{part: in, message: message, partWork: work, loop: loop + "/"}
-	p.afterRound, p.beforeLetter = "-"+position+"-"+fastPath, p.loop+"m"+fastPath+"-"+position+"-"
+	p.afterRound, p.beforeDirectMessage = "-"+position+"-"+fastPath, p.loop+"m"+fastPath+"-"+position+"-"
 	p.messageWork = &api.Work{IsMessage: true, Args: work.Args, FileAttributes: work.FileAttributes, DefaultEngine: work.DefaultEngine}
 	p.messageWork.KeepFiles, p.messageWork.KeepFailedFiles = work.KeepFiles, work.KeepFailedFiles
 	p.messageWork.Leftovers = work.Leftovers
@@ -57,13 +57,14 @@ func (p *patterns) partID(round uint64) string {
 	return p.loop + "r" + string(strconv.AppendUint(digits[:0], round, 10)) + p.afterRound
 }
 
-// letterID returns the ID of a letter of the present call, whose first letter has the index 0.
-func (p *patterns) letterID(index int) string {
+// directMessageID returns the ID of a direct message of the present call, whose first direct
+// message has the index 0.
+func (p *patterns) directMessageID(index int) string {
 	var digits [20]byte
-	return p.beforeLetter + string(strconv.AppendUint(digits[:0], p.numbered+uint64(index)+1, 36))
+	return p.beforeDirectMessage + string(strconv.AppendUint(digits[:0], p.numbered+uint64(index)+1, 36))
 }
 
-// queueCall lets the part of a member, or its next letters, wait for a slot.
+// queueCall lets the part of a member, or its next direct messages, wait for a slot.
 func (t *Tracker) queueCall(m *member) {
 	at, ns := m.fastPath.at, m.ns
 	a := &Attempt{Namespace: ns, OnFastPath: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
@@ -74,10 +75,10 @@ func (t *Tracker) queueCall(m *member) {
 		m.part.Step.Round = at.Round
 	} else {
 		if m.furtherTask == nil {
-			m.furtherTask = func(i int) string { return m.letterID(i + 1) }
+			m.furtherTask = func(i int) string { return m.directMessageID(i + 1) }
 		}
 		l := &m.inbox[m.begun]
-		a.Task, a.Assign, a.Work = m.letterID(0), m.message, m.messageWork
+		a.Task, a.Assign, a.Work = m.directMessageID(0), m.message, m.messageWork
 		a.Work.Call, a.Work.Inputs, a.Work.Encoded = l.Call, l.Inputs, l.Encoded
 		a.Further, a.FurtherTask = m.inbox[m.begun+1:], m.furtherTask
 	}
@@ -94,8 +95,8 @@ func (l *fastPaths) takeCall(m *member) {
 	l.calls--
 }
 
-// IsLetter reports whether the attempt delivers letters of a fast-path run.
-func (a *Attempt) IsLetter() bool { return a.FurtherTask != nil }
+// IsDirectMessage reports whether the attempt delivers direct messages of a fast-path run.
+func (a *Attempt) IsDirectMessage() bool { return a.FurtherTask != nil }
 
 // callerOf returns the member whose present call an attempt is, or nil.
 func callerOf(a *Attempt) *member {
@@ -170,7 +171,7 @@ func (m *member) record(a *Attempt, r Report) {
 	}
 	if a.spoilsDraft(&r) { // the draft is lost, see finishInDraft
 		if !isPart {
-			m.nameLetter(r.Complete, &m.inbox[m.begun-1])
+			m.nameDirectMessage(r.Complete, &m.inbox[m.begun-1])
 		}
 		m.report.release()
 		m.report, m.failed = r, true
@@ -196,22 +197,23 @@ func (m *member) record(a *Attempt, r Report) {
 	}
 }
 
-// followRemovals follows the success of a letter. A removal cancels the messages that its namespace
-// has sent to itself, also those that wait in the inbox. The report of a fast-path run cannot tell
-// the later ones apart.
+// followRemovals follows the success of a direct message. A removal cancels the messages that its
+// namespace has sent to itself, also those that wait in the inbox. The report of a fast-path run
+// cannot tell the later ones apart.
 func (m *member) followRemovals(c *api.Complete) {
 	isOwn := func(x *api.Submit) bool { return x.Namespace == m.ns.Name }
 	switch {
 	case c.Removes:
 		m.report.Removes, m.report.Undraftable = true, false
-		rest := slices.DeleteFunc(m.inbox[m.begun:], func(l superstep.Letter) bool { return l.From == m.position })
+		rest := slices.DeleteFunc(m.inbox[m.begun:], func(l superstep.DirectMessage) bool { return l.From == m.position })
 		m.inbox = m.inbox[:m.begun+len(rest)]
 	case m.report.Removes && slices.ContainsFunc(c.Submits, isOwn):
 		m.report.Undraftable = true
 	}
 }
 
-// addEffects adds what a letter has done besides its subtasks. Only the scheduler can judge that.
+// addEffects adds what a direct message has done besides its subtasks. Only the scheduler can judge
+// that.
 func (r *Report) addEffects(c *api.Complete) {
 	if c.Access != nil {
 		r.Access = c.Access
@@ -221,8 +223,9 @@ func (r *Report) addEffects(c *api.Complete) {
 	r.Misfits = append(r.Misfits, c.Misfits...)
 }
 
-// nameLetter adds the letter to the error of its call, if there is one. The user sees that error in a part of the loop.
-func (m *member) nameLetter(c *api.Complete, l *superstep.Letter) {
+// nameDirectMessage adds the direct message to the error of its call, if there is one. The user
+// sees that error in a part of the loop.
+func (m *member) nameDirectMessage(c *api.Complete, l *superstep.DirectMessage) {
 	e := c.Outcome.GetError()
 	if e == nil {
 		return

@@ -129,8 +129,8 @@ func (w *fastPathWorker) open(round uint64) {
 	w.outbox = nil
 }
 
-func (w *fastPathWorker) batch(order superstep.Order, round, number uint64, letters ...superstep.Letter) *superstep.Batch {
-	return &superstep.Batch{Place: superstep.Place{FastPath: w.fastPath, Round: round, Superstep: number}, Order: order, Room: 1 << 20, Letters: letters}
+func (w *fastPathWorker) batch(order superstep.Order, round, number uint64, messages ...superstep.DirectMessage) *superstep.Batch {
+	return &superstep.Batch{Place: superstep.Place{FastPath: w.fastPath, Round: round, Superstep: number}, Order: order, Room: 1 << 20, DirectMessages: messages}
 }
 
 func (w *fastPathWorker) firstBatch(round uint64) *superstep.Batch {

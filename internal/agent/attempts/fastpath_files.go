@@ -8,11 +8,11 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// A report has one bundle, but the part of a member and each of its letters can create files. Files
-// end the fast-path run with their round, and the reporting task then gets one bundle with the last
-// file of each name.
+// A report has one bundle, but the part of a member and each of its direct messages can create
+// files. Files end the fast-path run with their round, and the reporting task then gets one bundle
+// with the last file of each name.
 
-// keepFiles takes the files from the report of a letter, if it has any.
+// keepFiles takes the files from the report of a direct message, if it has any.
 func (m *member) keepFiles(r *Report) {
 	if r.Files == nil {
 		return
@@ -27,8 +27,8 @@ func (m *member) keepFiles(r *Report) {
 	m.fastPath.exitWith(superstep.AfterRound)
 }
 
-// joinFiles adds the files of the letters to the report of a member that has not failed. The member fails if
-// they do not fit into a bundle.
+// joinFiles adds the files of the direct messages to the report of a member that has not failed.
+// The member fails if they do not fit into a bundle.
 func (m *member) joinFiles() {
 	if m.failed || len(m.files) == 0 {
 		return

@@ -21,7 +21,7 @@ func TestReportOfAFastPathHasTheFilesOfAllCalls(t *testing.T) {
 	}
 	w := onFastPath(t)
 	w.runParts(creating("a", "(part)"))
-	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f"), letterTo(0, "f")))
+	w.tell(w.batch(superstep.Run, 5, 1, directMessageTo(0, "f"), directMessageTo(0, "f"), directMessageTo(0, "f")))
 	for _, edit := range []func(*Report){creating("b", "(first)"), creating("b", "(second)"), creating("c", "(third)")} {
 		w.endCall(w.startCall(), edit)
 	}

@@ -8,9 +8,9 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// The leader counts the letters of a superstep only after its end. If each letter sends hundreds of
-// further ones, the worker's memory would be full before that. So the worker fails a call whose
-// messages the log would refuse too.
+// The leader counts the direct messages of a superstep only after its end. If each direct message
+// sends hundreds of further ones, the worker's memory would be full before that. So the worker
+// fails a call whose messages the log would refuse too.
 
 // maxLimitCause is the greatest length of the error of such a call, in bytes.
 const maxLimitCause = 1000
@@ -40,7 +40,7 @@ func (s *fastPath) refuseFlood(r *Report) {
 	}
 	r.failAtLimit(c.refusal)
 	for _, m := range s.members {
-		m.sent, m.letters = nil, nil
+		m.sent, m.directMessages = nil, nil
 	}
 }
 

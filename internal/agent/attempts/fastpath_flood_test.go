@@ -9,7 +9,7 @@ import (
 	"farm/internal/work/superstep"
 )
 
-func TestFloodOfLettersFailsTheRound(t *testing.T) {
+func TestFloodOfDirectMessagesFailsTheRound(t *testing.T) {
 	many := func(receiver string, count int) func(*Report) {
 		return sending(slices.Repeat([]*api.Submit{messageTo(receiver)}, count)...)
 	}

@@ -16,8 +16,8 @@ import (
 
 // This file runs generated loops on several trackers, and ends a fast-path run in each of their
 // supersteps, for each reason. The state of a member is a hash of all its messages in their order,
-// and decides what the member sends. So one lost, doubled or misplaced letter changes the result. A
-// plain loop without trackers computes the right one.
+// and decides what the member sends. So one lost, doubled or misplaced direct message changes the
+// result. A plain loop without trackers computes the right one.
 
 const (
 	modelRounds     = 3
@@ -172,7 +172,8 @@ const allSteps = 1 << 30
 
 func encodedState(state uint64) ItemDelta { return setTo(fmt.Sprint(state)) }
 
-// execute ends an attempt. It delivers any number of further letters, and sometimes keeps or encodes the state.
+// execute ends an attempt. It delivers any number of further direct messages, and sometimes keeps
+// or encodes the state.
 func (f *modelFarm) execute(w *fastPathWorker, a *Attempt) {
 	place, state := a.Place(), f.seed
 	_, _ = fmt.Sscan(string(a.Namespace.Items["v/a"]), &state) // the first call finds no item
@@ -330,9 +331,9 @@ func (f *modelFarm) takeAnswers(batches map[*fastPathWorker]*superstep.Batch) (n
 		if a.Local > 0 {
 			batchFor(w)
 		}
-		for _, l := range a.Letters {
+		for _, l := range a.DirectMessages {
 			b := batchFor(f.holders[l.To])
-			b.Letters = append(b.Letters, l)
+			b.DirectMessages = append(b.DirectMessages, l)
 		}
 	}
 	return next, unheard, exit

@@ -48,7 +48,7 @@ func (t *Tracker) runSuperstep(s *fastPath, b *superstep.Batch) {
 		t.loseFastPath(s, "the leader has sent a wave out of turn")
 	case !s.hasBegun() && !t.gather(s, b):
 		t.loseFastPath(s, "the worker lacks a namespace of the sprint")
-	case slices.ContainsFunc(b.Letters, s.isMisdirected):
+	case slices.ContainsFunc(b.DirectMessages, s.isMisdirected):
 		t.loseFastPath(s, "the leader has sent a letter to the wrong worker")
 	case t.Draining && t.DropsDrafts:
 		t.loseFastPath(s, "the worker has stopped")
@@ -63,7 +63,7 @@ func (s *fastPath) isFollowedBy(b *superstep.Batch) bool {
 	switch {
 	case s.busy > 0, s.exit.EndsSuperstep():
 		return false
-	case b.Superstep == 0 && len(b.Letters) > 0:
+	case b.Superstep == 0 && len(b.DirectMessages) > 0:
 		return false
 	case !s.hasBegun():
 		return b.Superstep == 0
@@ -77,8 +77,9 @@ func (s *fastPath) isFollowedBy(b *superstep.Batch) bool {
 	return b.Round == s.at.Round && b.Superstep > s.at.Superstep
 }
 
-// isMisdirected reports whether a letter of a batch does not lead from another worker to this one.
-func (s *fastPath) isMisdirected(l superstep.Letter) bool {
+// isMisdirected reports whether a direct message of a batch does not lead from another worker to
+// this one.
+func (s *fastPath) isMisdirected(l superstep.DirectMessage) bool {
 	size := uint(len(s.byPosition))
 	isInGroup := uint(l.From) < size && uint(l.To) < size
 	return !isInGroup || s.byPosition[l.From] != nil || s.byPosition[l.To] == nil
@@ -86,8 +87,8 @@ func (s *fastPath) isMisdirected(l superstep.Letter) bool {
 
 func (t *Tracker) beginSuperstep(s *fastPath, b *superstep.Batch) {
 	s.at, s.room = b.Place, b.Room
-	s.delivered = s.local + uint64(len(b.Letters))
-	s.deliver(b.Letters)
+	s.delivered = s.local + uint64(len(b.DirectMessages))
+	s.deliver(b.DirectMessages)
 	s.forgetSuperstep()
 	for _, m := range s.members {
 		if b.Superstep == 0 {
@@ -101,9 +102,10 @@ func (t *Tracker) beginSuperstep(s *fastPath, b *superstep.Batch) {
 	t.answerIfDone(s)
 }
 
-// deliver fills the inboxes in the order of the senders' positions, and then in the order of sending.
-// It sorts whole lists of one sender, because there are far fewer of them than letters.
-func (s *fastPath) deliver(remote []superstep.Letter) {
+// deliver fills the inboxes in the order of the senders' positions, and then in the order of
+// sending. It sorts whole lists of one sender, because there are far fewer of them than direct
+// messages.
+func (s *fastPath) deliver(remote []superstep.DirectMessage) {
 	senders := s.senders[:0]
 	for len(remote) > 0 {
 		n := 1
@@ -113,11 +115,11 @@ func (s *fastPath) deliver(remote []superstep.Letter) {
 		senders, remote = append(senders, remote[:n]), remote[n:]
 	}
 	for _, m := range s.members {
-		if len(m.letters) > 0 && s.local > 0 {
-			senders = append(senders, m.letters)
+		if len(m.directMessages) > 0 && s.local > 0 {
+			senders = append(senders, m.directMessages)
 		}
 	}
-	slices.SortStableFunc(senders, func(a, b []superstep.Letter) int { return cmp.Compare(a[0].From, b[0].From) })
+	slices.SortStableFunc(senders, func(a, b []superstep.DirectMessage) int { return cmp.Compare(a[0].From, b[0].From) })
 	for _, list := range senders {
 		for i := range list {
 			if m := s.byPosition[list[i].To]; m != nil {
@@ -131,10 +133,10 @@ func (s *fastPath) deliver(remote []superstep.Letter) {
 // forgetSuperstep drops what the last superstep has sent and printed, because a later superstep has
 // begun.
 func (s *fastPath) forgetSuperstep() {
-	s.local, s.localBytes, s.lastLocal = 0, 0, superstep.Letter{}
+	s.local, s.localBytes, s.lastLocal = 0, 0, superstep.DirectMessage{}
 	s.sent.reset()
 	for _, m := range s.members {
-		m.sent, m.letters, m.notes = emptied(m.sent), emptied(m.letters), notes{}
+		m.sent, m.directMessages, m.notes = emptied(m.sent), emptied(m.directMessages), notes{}
 	}
 }
 
@@ -149,18 +151,18 @@ func (t *Tracker) answerIfDone(s *fastPath) {
 	if s.busy > 0 || s.ended {
 		return
 	}
-	a := superstep.Answer{Place: s.at, Delivered: s.delivered, Local: s.local, Letters: s.outgoing}
+	a := superstep.Answer{Place: s.at, Delivered: s.delivered, Local: s.local, DirectMessages: s.outgoing}
 	for _, m := range s.members {
 		if m.voted {
 			a.Votes++
 		}
-		for i := range m.letters {
-			if s.byPosition[m.letters[i].To] == nil {
-				a.Letters = append(a.Letters, m.letters[i])
+		for i := range m.directMessages {
+			if s.byPosition[m.directMessages[i].To] == nil {
+				a.DirectMessages = append(a.DirectMessages, m.directMessages[i])
 			}
 		}
 	}
-	outgoing := a.Letters
+	outgoing := a.DirectMessages
 	size := superstep.SizeOf(outgoing)
 	for _, m := range s.members {
 		for _, outcome := range m.notes.all() {
@@ -169,14 +171,14 @@ func (t *Tracker) answerIfDone(s *fastPath) {
 		}
 	}
 	switch {
-	case uint64(size) > s.room, max(len(outgoing), len(a.Notes)) > superstep.MaxLetters:
+	case uint64(size) > s.room, max(len(outgoing), len(a.Notes)) > superstep.MaxDirectMessages:
 		s.exitWith(superstep.FullSuperstep)
 	case t.Draining, t.shortageOf(t.drafts.open) != "":
 		s.exitWith(superstep.AfterRound)
 	}
 	a.Exit = s.exit
 	if a.Exit.EndsSuperstep() {
-		a.Letters, a.Notes = nil, nil
+		a.DirectMessages, a.Notes = nil, nil
 	}
 	t.answer(s, &a)
 	s.outgoing = emptied(outgoing)
@@ -192,8 +194,8 @@ func (t *Tracker) answer(s *fastPath, a *superstep.Answer) {
 	}
 }
 
-// endFastPath follows superstep.End. The members keep exactly those letters that no superstep has
-// begun to deliver.
+// endFastPath follows superstep.End. The members keep exactly those direct messages that no
+// superstep has begun to deliver.
 func (t *Tracker) endFastPath(s *fastPath, b *superstep.Batch) {
 	isInRound := s.hasBegun() && b.Round == s.at.Round
 	hasAnswered := s.busy == 0 && !b.Unheard
@@ -201,7 +203,7 @@ func (t *Tracker) endFastPath(s *fastPath, b *superstep.Batch) {
 	hasNoCalls := b.Superstep > s.at.Superstep && hasAnswered && s.local == 0 && !s.exit.EndsSuperstep()
 	switch {
 	case isInRound && isLastSuperstep:
-	case isInRound && hasNoCalls: // other workers have delivered its letters
+	case isInRound && hasNoCalls: // other workers have delivered its direct messages
 		s.forgetSuperstep()
 	default:
 		t.dropFastPath(s, "the worker has missed a wave of the sprint")

@@ -70,8 +70,8 @@ func failing(r *Report) {
 	r.Ending, r.Cause, r.Outcome.Error = api.Ending_PERMANENT, "panic: no", &api.TaskError{Kind: "panic", Message: "no"}
 }
 
-func letterTo(to int, call string) superstep.Letter {
-	return superstep.Letter{From: 2, To: to, Call: call}
+func directMessageTo(to int, call string) superstep.DirectMessage {
+	return superstep.DirectMessage{From: 2, To: to, Call: call}
 }
 
 // wantLost checks that no member can report the fast-path run, and that nothing is left of it.
@@ -91,30 +91,30 @@ func TestSuperstepsOutOfTurnLoseTheFastPath(t *testing.T) {
 	toNeighbour := sending(messageTo("c1"))
 	withFiles := func(r *Report) { r.Files = io.NewSectionReader(strings.NewReader("x"), 0, 1) }
 	for name, c := range map[string]struct {
-		edit          func(*Report)
-		round, number uint64
-		letters       []superstep.Letter
-		members       []string
+		edit           func(*Report)
+		round, number  uint64
+		directMessages []superstep.DirectMessage
+		members        []string
 	}{
 		"the same wave":           {round: 5},
 		"a skipped round":         {round: 7},
 		"no parts":                {round: 6, number: 1},
 		"members again":           {round: 6, members: []string{"c0", "c1"}},
-		"letters with the parts":  {round: 6, letters: []superstep.Letter{letterTo(0, "f")}},
+		"letters with the parts":  {round: 6, directMessages: []superstep.DirectMessage{directMessageTo(0, "f")}},
 		"a round before letters":  {edit: toNeighbour, round: 6},
 		"a wave before letters":   {edit: toNeighbour, round: 5, number: 2},
 		"a round after files":     {edit: withFiles, round: 6},
 		"a wave after a failure":  {edit: failing, round: 5, number: 1},
 		"a wave after a stranger": {edit: sending(messageTo("other")), round: 5, number: 1},
-		"a foreign receiver":      {round: 5, number: 1, letters: []superstep.Letter{letterTo(2, "f")}},
-		"no receiver":             {round: 5, number: 1, letters: []superstep.Letter{letterTo(-1, "f")}},
-		"no sender":               {round: 5, number: 1, letters: []superstep.Letter{{From: 3}}},
-		"an own sender":           {round: 5, number: 1, letters: []superstep.Letter{{From: 1}}},
+		"a foreign receiver":      {round: 5, number: 1, directMessages: []superstep.DirectMessage{directMessageTo(2, "f")}},
+		"no receiver":             {round: 5, number: 1, directMessages: []superstep.DirectMessage{directMessageTo(-1, "f")}},
+		"no sender":               {round: 5, number: 1, directMessages: []superstep.DirectMessage{{From: 3}}},
+		"an own sender":           {round: 5, number: 1, directMessages: []superstep.DirectMessage{{From: 1}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := onFastPath(t)
 			w.runParts(c.edit)
-			b := w.batch(superstep.Run, c.round, c.number, c.letters...)
+			b := w.batch(superstep.Run, c.round, c.number, c.directMessages...)
 			b.Members = c.members
 			w.tell(b)
 			if a := w.takeAnswer(); a.Lost == "" || a.FastPath != w.fastPath {
@@ -154,7 +154,7 @@ func TestMemberThatHasMovedLeavesTheFastPath(t *testing.T) {
 	w.members = []int{1}
 	w.tell(w.firstBatch(5))
 	w.endCall(w.startCall(), sending(messageTo("c0")))
-	if a := w.takeAnswer(); len(a.Letters) != 1 || a.Local != 0 || w.namespaces["c0"].hasUnreportedRounds() {
+	if a := w.takeAnswer(); len(a.DirectMessages) != 1 || a.Local != 0 || w.namespaces["c0"].hasUnreportedRounds() {
 		t.Errorf("the answer is %+v", a)
 	}
 }
@@ -278,7 +278,7 @@ func TestOtherEffectsEndTheSuperstep(t *testing.T) {
 	} {
 		w := onFastPath(t)
 		w.runParts(nil)
-		w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f")))
+		w.tell(w.batch(superstep.Run, 5, 1, directMessageTo(0, "f")))
 		w.endCall(w.startCall(), c.edit)
 		exit := w.takeAnswer().Exit
 		w.end(5, 1, true)
@@ -290,7 +290,7 @@ func TestOtherEffectsEndTheSuperstep(t *testing.T) {
 	}
 }
 
-// The budget for responses could otherwise be full of parts, and no letter would ever end.
+// The budget for responses could otherwise be full of parts, and no direct message would ever end.
 func TestPartKeepsNoBudget(t *testing.T) {
 	w, releases := onFastPath(t), 0
 	if w.Len() != 2 || w.Count(Waiting) != 2 {
@@ -384,7 +384,7 @@ func TestDroppedStoreIntervalEndsItsFastPath(t *testing.T) {
 func TestFailureWaitsForItsReport(t *testing.T) {
 	w := onFastPath(t)
 	w.runParts(nil)
-	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "first"), letterTo(0, "second"), letterTo(0, "third")))
+	w.tell(w.batch(superstep.Run, 5, 1, directMessageTo(0, "first"), directMessageTo(0, "second"), directMessageTo(0, "third")))
 	x := w.startCall()
 	x.FurtherBegun = 1
 	w.endCall(x, failing)
@@ -459,7 +459,7 @@ func TestCancellationEndsTheInbox(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := onFastPath(t)
 			w.runParts(nil)
-			w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f")))
+			w.tell(w.batch(superstep.Run, 5, 1, directMessageTo(0, "f"), directMessageTo(0, "f")))
 			w.end(5, 1, true)
 			task := w.assignReport(0, 5)
 			cancel(w, stopOf(task))
@@ -495,7 +495,7 @@ func TestReportHasTheLastPart(t *testing.T) {
 	if a.Exit != superstep.AfterRound || a.Local != 1 || len(outcomeIn(t, a.Notes[0].Outcome).Value) != maxNotedValue {
 		t.Errorf("the answer is %+v", a)
 	}
-	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f")))
+	w.tell(w.batch(superstep.Run, 5, 1, directMessageTo(0, "f")))
 	isReleased := false
 	w.endCall(w.startCall(), func(r *Report) {
 		r.Outcome.Value, r.Usage, r.Release = []byte("2"), &api.Usage{Cpu: 3, PeakMemory: 1}, func() { isReleased = true }
@@ -524,7 +524,7 @@ func TestSuperstepKeepsItsNewestOutput(t *testing.T) {
 	const size = maxNoteBytes/5 - 100
 	w := onFastPath(t)
 	w.runParts(nil)
-	b := w.batch(superstep.Run, 5, 1, slices.Repeat([]superstep.Letter{letterTo(0, "f")}, 7)...)
+	b := w.batch(superstep.Run, 5, 1, slices.Repeat([]superstep.DirectMessage{directMessageTo(0, "f")}, 7)...)
 	b.Room = 2 * maxNoteBytes
 	w.tell(b)
 	for i := range 7 {
@@ -555,14 +555,14 @@ func TestAnswerKeepsToItsRoom(t *testing.T) {
 		}, superstep.FullSuperstep},
 	} {
 		a := onFastPath(t).runParts(c.edit)
-		carriesTooMuch := a.Exit.EndsSuperstep() && len(a.Letters)+len(a.Notes) > 0
+		carriesTooMuch := a.Exit.EndsSuperstep() && len(a.DirectMessages)+len(a.Notes) > 0
 		if a.Exit != c.want || carriesTooMuch {
-			t.Errorf("%s: the exit is %d, with %d letters", name, a.Exit, len(a.Letters))
+			t.Errorf("%s: the exit is %d, with %d letters", name, a.Exit, len(a.DirectMessages))
 		}
 	}
 }
 
-func TestLocalLettersHaveALimit(t *testing.T) {
+func TestLocalDirectMessagesHaveALimit(t *testing.T) {
 	const fitting = 256
 	memory := make([]byte, maxLocalBytes/fitting+2*fitting)
 	distinct := func(count int) (list []*api.Submit) { // the arguments are equal, but begin at different addresses
@@ -690,7 +690,7 @@ func TestCallsAndTasksTakeTurns(t *testing.T) {
 		w.handle(assign(&api.Assign{Task: task}))
 	}
 	submit("before")
-	w.tell(w.batch(superstep.Run, 5, 1, letterTo(0, "f"), letterTo(0, "f")))
+	w.tell(w.batch(superstep.Run, 5, 1, directMessageTo(0, "f"), directMessageTo(0, "f")))
 	submit("after")
 	var order []string
 	for range 4 {
@@ -766,25 +766,25 @@ func setField(m protoreflect.Message, f protoreflect.FieldDescriptor) {
 	}
 }
 
-// If this test fails for a new field, add that field to isLetter. Otherwise a fast-path run would
-// ignore it.
-func TestEachFurtherFieldMakesAMessageNoLetter(t *testing.T) {
+// If this test fails for a new field, add that field to isDirectMessage. Otherwise a fast-path run
+// would ignore it.
+func TestEachFurtherFieldMakesAMessageIndirect(t *testing.T) {
 	p := patternsOf(&api.Assign{Task: "loop/o", Kind: "program", Step: &api.StepPlace{}}, &api.Work{})
-	inLetter := []protoreflect.Name{"namespace", "work", "inputs", "encoded", "is_message"}
+	inDirectMessage := []protoreflect.Name{"namespace", "work", "inputs", "encoded", "is_message"}
 	for _, part := range []func(*api.Submit) proto.Message{func(x *api.Submit) proto.Message { return x }, func(x *api.Submit) proto.Message { return x.Work }} {
 		fields := part(messageTo("")).ProtoReflect().Descriptor().Fields()
 		for i := range fields.Len() {
 			x, f := messageTo("c0"), fields.Get(i)
 			x.Kind, x.Work.Call = "program", "Grid.Get"
 			setField(part(x).ProtoReflect(), f)
-			if want := slices.Contains(inLetter, f.Name()); p.isLetter(x) != want {
+			if want := slices.Contains(inDirectMessage, f.Name()); p.isDirectMessage(x) != want {
 				t.Errorf("with %s, isLetter returns %t", f.FullName(), !want)
 			}
 		}
 	}
 }
 
-func TestLettersRunLikeTheirParts(t *testing.T) {
+func TestDirectMessagesRunLikeTheirParts(t *testing.T) {
 	for _, c := range []struct {
 		partKind, kind, call string
 		needs                []string
@@ -800,11 +800,11 @@ func TestLettersRunLikeTheirParts(t *testing.T) {
 		p := patternsOf(&api.Assign{Task: "loop/o", Kind: c.partKind, Grants: []string{"grant:a"}, Step: &api.StepPlace{}}, &api.Work{})
 		x := messageTo("c0")
 		x.Kind, x.Work.Call, x.Needs = c.kind, c.call, c.needs
-		if p.isLetter(x) != c.want {
+		if p.isDirectMessage(x) != c.want {
 			t.Errorf("%+v is wrong", c)
 		}
 		x.Work.IsMessage = false
-		if p.isLetter(x) {
+		if p.isDirectMessage(x) {
 			t.Errorf("%+v is a letter although it is no message", c)
 		}
 	}

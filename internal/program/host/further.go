@@ -8,7 +8,7 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// This file delivers the further letters of a request, see protocol.Letter.
+// This file delivers the further direct messages of a request, see protocol.DirectMessage.
 
 // delivery is a call of a method that has returned.
 type delivery struct {
@@ -47,7 +47,8 @@ func mayKeepEncoding(parameter reflect.Value) bool {
 	return !isPredeclared || t.Kind() > reflect.Complex128
 }
 
-// deliverAll makes the call of a request, and then delivers its first further letters. It returns the last call.
+// deliverAll makes the call of a request, and then delivers its first further direct messages. It
+// returns the last call.
 func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, first *caller) delivery {
 	began, task := time.Now(), &Task{Request: req}
 	current.Store(task)
@@ -55,7 +56,7 @@ func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, firs
 	last := s.deliver(task, first)
 	for i := range req.Method.Further {
 		resp.Allocated += s.allocations.Take()
-		if !protocol.MayBeginLetter(began, resp.Allocated) || !s.hasLeftNothing(last) {
+		if !protocol.MayBeginDirectMessage(began, resp.Allocated) || !s.hasLeftNothing(last) {
 			break
 		}
 		next := requestOf(req, &req.Method.Further[i])
@@ -63,7 +64,7 @@ func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, firs
 		if err != nil { // the next request gets that refusal
 			break
 		}
-		task = beginLetter(last.task, next)
+		task = beginDirectMessage(last.task, next)
 		if task == nil {
 			break
 		}
@@ -73,7 +74,8 @@ func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, firs
 }
 
 // hasLeftNothing reports whether a call has succeeded, and has left no goroutines, open files or
-// changed folders behind. Only then can the next letter follow before the worker has seen a response.
+// changed folders behind. Only then can the next direct message follow before the worker has seen a
+// response.
 func (s *server) hasLeftNothing(d delivery) bool {
 	if d.result.Error != "" || !d.isQuiet || s.goroutines.leak() {
 		return false
@@ -81,21 +83,21 @@ func (s *server) hasLeftNothing(d delivery) bool {
 	return onlyComputes || !(s.folders.changed() || s.temp.hasNews() || s.files.leak())
 }
 
-// requestOf returns the request for a further letter. It is a copy of the first request, with the task,
-// the method and the arguments of the letter.
-func requestOf(first *protocol.Request, l *protocol.Letter) *protocol.Request {
+// requestOf returns the request for a further direct message. It is a copy of the first request,
+// with the task, the method and the arguments of the direct message.
+func requestOf(first *protocol.Request, l *protocol.DirectMessage) *protocol.Request {
 	req, method := *first, *first.Method
 	req.Task, req.Call, req.Method = l.Task, l.Call, &method
 	method.Arguments, method.Posts = l.Arguments, l.Posts
 	return &req
 }
 
-// beginLetter makes a letter the current task, and tells the worker. It sends that frame at once,
-// because the letter may crash the process.
+// beginDirectMessage makes a direct message the current task, and tells the worker. It sends that
+// frame at once, because the direct message may crash the process.
 //
 // It returns nil if the previous task has submitted a task other than a post, or has removed its
-// namespace. The worker must then judge that task before another letter begins.
-func beginLetter(before *Task, req *protocol.Request) *Task {
+// namespace. The worker must then judge that task before another direct message begins.
+func beginDirectMessage(before *Task, req *protocol.Request) *Task {
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
 	if before.submitted || before.removes {
@@ -103,6 +105,6 @@ func beginLetter(before *Task, req *protocol.Request) *Task {
 	}
 	task := &Task{Request: req}
 	current.Store(task)
-	worker.send(protocol.FrameNextLetter, emptyBody)
+	worker.send(protocol.FrameNextDirectMessage, emptyBody)
 	return task
 }

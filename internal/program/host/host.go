@@ -114,10 +114,10 @@ func lost(err error) {
 func (c *connection) ready() {
 	const renewsTemp, knowsObjects = true, true
 	c.send(protocol.FrameReady, func(b []byte) []byte {
-		const canYield, canKeep, knowsLetters, knowsArea = true, true, true, true
+		const canYield, canKeep, knowsDirectMessages, knowsArea = true, true, true, true
 		b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
 		b = wire.AppendBool(wire.AppendBool(b, canYield), canKeep)
-		return wire.AppendBool(wire.AppendBool(b, knowsLetters), knowsArea)
+		return wire.AppendBool(wire.AppendBool(b, knowsDirectMessages), knowsArea)
 	})
 }
 

@@ -16,7 +16,7 @@ import (
 // Sender takes the subtasks and messages of the running code. Submit and Send return the ID of the new task.
 type Sender interface {
 	Submit(description any) (string, error)
-	Send(Letter) (string, error)
+	Send(DirectMessage) (string, error)
 	CancelTimer(name string) error
 }
 
@@ -29,7 +29,7 @@ func CurrentSender(function string) Sender {
 }
 
 // Send passes a message to the worker, and then its reply.
-func (t *Task) Send(l Letter) (string, error) {
+func (t *Task) Send(l DirectMessage) (string, error) {
 	if err := t.maySend(); err != nil {
 		return "", err
 	}

@@ -78,7 +78,7 @@ func (r *Recording) Submit(description any) (string, error) {
 }
 
 // Send records a message with copies of its arguments. It refuses the data that could not travel to a worker.
-func (r *Recording) Send(l Letter) (string, error) {
+func (r *Recording) Send(l DirectMessage) (string, error) {
 	call, reply, err := l.encode()
 	if err == nil {
 		err = cmp.Or(call.encodeRest(), reply.encodeRest())

@@ -45,7 +45,7 @@ type Method struct {
 	Collect bool
 
 	Posts   Posts
-	Further []Letter // they need Exact
+	Further []DirectMessage // they need Exact
 
 	// These fields are as in api.Assign too. The last two need the first.
 	MayTie    bool

@@ -83,9 +83,9 @@ const (
 	// a bool. False is followed by the bytes of the argument. True repeats the last argument that the call
 	// has posted in this position. There is no reply. It needs Method.Posts.
 	FramePost = 19
-	// FrameNextLetter tells the worker that the process begins to deliver the next letter in
-	// Method.Further. There is no reply.
-	FrameNextLetter = 20
+	// FrameNextDirectMessage tells the worker that the process begins to deliver the next direct
+	// message in Method.Further. There is no reply.
+	FrameNextDirectMessage = 20
 )
 
 // Events in FrameTemp.

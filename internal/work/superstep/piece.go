@@ -16,8 +16,8 @@ const (
 // ErrPieces means that pieces do not fit together, or exceed their limit.
 var ErrPieces = errors.New("the pieces of a wave are invalid")
 
-// Encoding has the bytes of a batch or an answer in several slices. A large argument is a slice of its own, and
-// shares the memory of its letter.
+// Encoding has the bytes of a batch or an answer in several slices. A large argument is a slice of
+// its own, and shares the memory of its direct message.
 type Encoding [][]byte
 
 // Pieces cuts an encoding into messages of a stream. Each comes with the number of bytes after it.

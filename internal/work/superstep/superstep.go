@@ -3,12 +3,12 @@
 //
 // For each superstep, the leader sends a [Batch] to each worker that has calls in it, and awaits
 // one [Answer] from each. Superstep 0 of a round runs the parts. Each further superstep delivers
-// the letters of the superstep before. A receiver gets its letters in the order of the senders'
-// positions, and then in the order of sending.
+// the direct messages of the superstep before. A receiver gets its direct messages in the order of
+// the senders' positions, and then in the order of sending.
 //
 // A worker keeps all that its members have sent in a superstep until it gets a later superstep. So
-// the leader can end the fast-path run with any superstep, and forget the letters that it has: the
-// tasks that report the fast-path run submit them to the log.
+// the leader can end the fast-path run with any superstep, and forget the direct messages that it
+// has: the tasks that report the fast-path run submit them to the log.
 package superstep
 
 import (
@@ -30,8 +30,9 @@ const (
 	// MaxSent is the greatest number of all messages in one superstep. The log has the same limit
 	// for a queue.
 	MaxSent = 1_000_000
-	// MaxLetters is the greatest number of letters, or of notes, in one batch or answer.
-	MaxLetters = 1 << 20
+	// MaxDirectMessages is the greatest number of direct messages, or of notes, in one batch or
+	// answer.
+	MaxDirectMessages = 1 << 20
 )
 
 // Place names one superstep of a fast-path run.
@@ -80,9 +81,9 @@ type Batch struct {
 	// The worker must have begun the superstep, and its reporting tasks carry the notes.
 	Unheard bool
 
-	Members []string // those on this worker, by position; only in its first batch
-	Room    uint64   // greatest size of the letters and notes in the answer, see SizeOf
-	Letters []Letter // from other workers
+	Members        []string        // those on this worker, by position; only in its first batch
+	Room           uint64          // greatest size of the direct messages and notes in the answer, see SizeOf
+	DirectMessages []DirectMessage // from other workers
 }
 
 // Encode returns the bytes of a batch.
@@ -91,16 +92,16 @@ func (b *Batch) Encode() Encoding {
 	p = wire.AppendBool(append(p, byte(b.Order)), b.Unheard)
 	p = frame.AppendStrings(p, b.Members)
 	p = wire.AppendUint(p, b.Room)
-	return encodeLetters(p, b.Letters)
+	return encodeDirectMessages(p, b.DirectMessages)
 }
 
-// DecodeBatch is the opposite of Encode. The letters share the memory of the input.
+// DecodeBatch is the opposite of Encode. The direct messages share the memory of the input.
 func DecodeBatch(p []byte) (*Batch, error) {
 	r := wire.NewReader(p)
 	b := &Batch{Place: ReadPlace(r), Order: Order(r.Byte()), Unheard: r.Bool()}
 	b.Members = frame.ReadStrings(r)
 	b.Room = r.Uint()
-	b.Letters = ReadLetters(r)
+	b.DirectMessages = ReadDirectMessages(r)
 	if b.Order > Repeat {
 		return nil, frame.ErrInvalid
 	}
@@ -116,9 +117,9 @@ const (
 	NoExit Exit = iota
 	// AfterRound asks for a store: a call has created files, or the drafts have no room to grow, or the worker will stop.
 	AfterRound
-	// FullSuperstep means that the answer would exceed Batch.Room, or that the letters which stay
-	// on the worker are too large. With this reason and all later ones, the fast-path run ends
-	// after the present superstep, and the answer has neither letters nor notes.
+	// FullSuperstep means that the answer would exceed Batch.Room, or that the direct messages
+	// which stay on the worker are too large. With this reason and all later ones, the fast-path
+	// run ends after the present superstep, and the answer has neither direct messages nor notes.
 	FullSuperstep
 	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
 	OtherSubtask
@@ -150,11 +151,11 @@ type Answer struct {
 	Lost string
 	Exit Exit
 
-	Delivered uint64 // letters that its members have got in this superstep
-	Local     uint64 // letters for the next superstep that stay on the worker
-	Votes     uint64 // its members that have voted in this round
-	Notes     []Note
-	Letters   []Letter // for other workers, by the sender's position and then in the order of sending
+	Delivered      uint64 // direct messages that its members have got in this superstep
+	Local          uint64 // direct messages for the next superstep that stay on the worker
+	Votes          uint64 // its members that have voted in this round
+	Notes          []Note
+	DirectMessages []DirectMessage // for other workers, by the sender's position and then in the order of sending
 }
 
 // Encode returns the bytes of an answer.
@@ -170,22 +171,23 @@ func (a *Answer) Encode() Encoding {
 		p = wire.AppendUint(p, uint64(n.Position))
 		p = wire.AppendBytes(p, n.Outcome)
 	}
-	return encodeLetters(p, a.Letters)
+	return encodeDirectMessages(p, a.DirectMessages)
 }
 
-// DecodeAnswer is the opposite of Encode. The notes and letters share the memory of the input.
+// DecodeAnswer is the opposite of Encode. The notes and direct messages share the memory of the
+// input.
 func DecodeAnswer(p []byte) (*Answer, error) {
 	r := wire.NewReader(p)
 	a := &Answer{Place: ReadPlace(r), Lost: r.String(), Exit: Exit(r.Byte())}
 	a.Delivered, a.Local, a.Votes = r.Uint(), r.Uint(), r.Uint()
 	notes := r.Count()
-	if notes > MaxLetters {
+	if notes > MaxDirectMessages {
 		return nil, frame.ErrInvalid
 	}
 	for range notes {
 		a.Notes = append(a.Notes, Note{Position: int(r.Uint()), Outcome: r.Bytes()})
 	}
-	a.Letters = ReadLetters(r)
+	a.DirectMessages = ReadDirectMessages(r)
 	if a.Exit > Failure {
 		return nil, frame.ErrInvalid
 	}

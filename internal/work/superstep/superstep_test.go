@@ -17,8 +17,8 @@ func blobs(texts ...string) (list [][]byte) {
 	return list
 }
 
-// Each letter differs from its predecessor in one part of its body, or in none.
-var letters = []Letter{
+// Each direct message differs from its predecessor in one part of its body, or in none.
+var directMessages = []DirectMessage{
 	{From: 1, To: 2},
 	{From: 1, To: 2, Call: "f", Encoded: blobs("a", "b")},
 	{From: 1, To: 300, Call: "f", Encoded: blobs("a", "b")},
@@ -28,8 +28,8 @@ var letters = []Letter{
 }
 
 var (
-	batch  = &Batch{Place: Place{1, 2, 3}, Order: Repeat, Unheard: true, Members: []string{"a", "b"}, Room: 4, Letters: letters}
-	answer = &Answer{Place: Place{1, 2, 3}, Lost: "no", Exit: Failure, Delivered: 4, Local: 5, Votes: 6, Notes: []Note{{7, []byte("x")}}, Letters: letters}
+	batch  = &Batch{Place: Place{1, 2, 3}, Order: Repeat, Unheard: true, Members: []string{"a", "b"}, Room: 4, DirectMessages: directMessages}
+	answer = &Answer{Place: Place{1, 2, 3}, Lost: "no", Exit: Failure, Delivered: 4, Local: 5, Votes: 6, Notes: []Note{{7, []byte("x")}}, DirectMessages: directMessages}
 )
 
 func TestEncodingKeepsEveryField(t *testing.T) {
@@ -49,7 +49,7 @@ func TestEncodingKeepsEveryField(t *testing.T) {
 }
 
 func TestDecodersRefuseInvalidInput(t *testing.T) {
-	batches := [][]byte{append(join(batch.Encode()), 0), join((&Batch{Order: Repeat + 1}).Encode()), join((&Batch{Letters: make([]Letter, MaxLetters+1)}).Encode())}
+	batches := [][]byte{append(join(batch.Encode()), 0), join((&Batch{Order: Repeat + 1}).Encode()), join((&Batch{DirectMessages: make([]DirectMessage, MaxDirectMessages+1)}).Encode())}
 	for n := range join(batch.Encode()) {
 		batches = append(batches, join(batch.Encode())[:n])
 	}
@@ -58,7 +58,7 @@ func TestDecodersRefuseInvalidInput(t *testing.T) {
 			t.Errorf("batch %d is accepted", i)
 		}
 	}
-	answers := [][]byte{append(join(answer.Encode()), 0), join((&Answer{Exit: Failure + 1}).Encode()), join((&Answer{Notes: make([]Note, MaxLetters+1)}).Encode())}
+	answers := [][]byte{append(join(answer.Encode()), 0), join((&Answer{Exit: Failure + 1}).Encode()), join((&Answer{Notes: make([]Note, MaxDirectMessages+1)}).Encode())}
 	for n := range join(answer.Encode()) {
 		answers = append(answers, join(answer.Encode())[:n])
 	}
@@ -71,20 +71,20 @@ func TestDecodersRefuseInvalidInput(t *testing.T) {
 
 func TestBroadcastTravelsOnce(t *testing.T) {
 	const size = 10_000
-	var list []Letter
+	var list []DirectMessage
 	for to := range 50 {
-		list = append(list, Letter{To: to, Call: "f", Encoded: [][]byte{make([]byte, size)}})
+		list = append(list, DirectMessage{To: to, Call: "f", Encoded: [][]byte{make([]byte, size)}})
 	}
-	encoded := join(encodeLetters(nil, list))
-	got := ReadLetters(wire.NewReader(encoded))
+	encoded := join(encodeDirectMessages(nil, list))
+	got := ReadDirectMessages(wire.NewReader(encoded))
 	if SizeOf(list) > 2*size || len(encoded) > SizeOf(list) || &got[0].Encoded[0][0] != &got[49].Encoded[0][0] {
 		t.Errorf("the list counts %d bytes, and has %d", SizeOf(list), len(encoded))
 	}
 }
 
 func TestEmptyArgumentsHaveASize(t *testing.T) {
-	list := []Letter{{Encoded: make([][]byte, 1000)}}
-	if encoded := join(encodeLetters(nil, list)); len(encoded) > SizeOf(list) {
+	list := []DirectMessage{{Encoded: make([][]byte, 1000)}}
+	if encoded := join(encodeDirectMessages(nil, list)); len(encoded) > SizeOf(list) {
 		t.Errorf("the list counts %d bytes, and has %d", SizeOf(list), len(encoded))
 	}
 }
@@ -152,7 +152,7 @@ func join(e Encoding) []byte { return slices.Concat(e...) }
 func TestLargeArgumentsAreNotCopied(t *testing.T) {
 	argument := func(n int) []byte { return bytes.Repeat([]byte{byte(n), 1, 2}, n)[:n] }
 	large, small := argument(2*PieceBytes+1), argument(minSharedBytes-1)
-	want := &Batch{Letters: []Letter{
+	want := &Batch{DirectMessages: []DirectMessage{
 		{To: 1, Call: "A", Encoded: [][]byte{large, small}},
 		{To: 2, Call: "A", Encoded: [][]byte{large, small}},
 		{To: 2, Call: "B", Inputs: [][]byte{argument(minSharedBytes)}, Encoded: [][]byte{argument(7), large}},
@@ -169,7 +169,7 @@ func TestLargeArgumentsAreNotCopied(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got, err := DecodeBatch(joined); err != nil || !reflect.DeepEqual(got.Letters, want.Letters) {
+	if got, err := DecodeBatch(joined); err != nil || !reflect.DeepEqual(got.DirectMessages, want.DirectMessages) {
 		t.Errorf("other letters have arrived, or an error: %v", err)
 	}
 }

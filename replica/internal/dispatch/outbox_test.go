@@ -17,7 +17,7 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 	}
 	pushBatch := func(fastPath uint64, order superstep.Order, pieces int) {
 		body := slices.Repeat([][]byte{make([]byte, superstep.PieceBytes/8)}, 8*(pieces-1))
-		o.PushBatch(&superstep.Batch{Place: superstep.Place{FastPath: fastPath}, Order: order, Letters: []superstep.Letter{{Inputs: body}}})
+		o.PushBatch(&superstep.Batch{Place: superstep.Place{FastPath: fastPath}, Order: order, DirectMessages: []superstep.DirectMessage{{Inputs: body}}})
 	}
 	var joiner superstep.Joiner
 	var sent []string

@@ -11,13 +11,14 @@ import (
 // On the fast path, the rounds of a loop run outside the log
 // (scheduler/internal/loops/fastpath.go). The leader is then a barrier and a switch: for each
 // superstep it sends one batch to each worker with calls, awaits one answer from each, and sorts
-// their letters into the next batches. It runs no rule of tasks. Whatever is unusual ends the
-// fast-path run, and the log continues from its last superstep.
+// their direct messages into the next batches. It runs no rule of tasks. Whatever is unusual ends
+// the fast-path run, and the log continues from its last superstep.
 //
-// The leader never has the only copy of a letter. The sender's worker keeps each letter until it
-// gets the batch of a later superstep. If the fast-path run ends first, that worker submits the
-// letter to the log. So the leader can end a fast-path run at any moment, and drop its own copies.
-// It does that when a call hangs, when a stream breaks, or when its memory is full.
+// The leader never has the only copy of a direct message. The sender's worker keeps each direct
+// message until it gets the batch of a later superstep. If the fast-path run ends first, that
+// worker submits the direct message to the log. So the leader can end a fast-path run at any
+// moment, and drop its own copies. It does that when a call hangs, when a stream breaks, or when
+// its memory is full.
 //
 //	fastpath.go         the supersteps of one fast-path run
 //	fastpath_answer.go  answers arrive in pieces
@@ -32,10 +33,10 @@ const (
 	longSuperstep = 5 * time.Second
 	// heldSuperstep replaces longSuperstep while the leader wants to hand over.
 	heldSuperstep = time.Second
-	// maxSuperstepLetters limits the letters of one superstep, including the letters that stay on
-	// their workers. A larger superstep returns to the log, whose limits stop an exchange that
-	// grows without end.
-	maxSuperstepLetters = 500_000
+	// maxSuperstepDirectMessages limits the direct messages of one superstep, including the direct
+	// messages that stay on their workers. A larger superstep returns to the log, whose limits stop
+	// an exchange that grows without end.
+	maxSuperstepDirectMessages = 500_000
 	// lastSuperstep is the last superstep that the fast path runs in one round. The log then
 	// refuses a longer chain of messages.
 	lastSuperstep = record.MaxMessageDepth - 1
@@ -84,8 +85,8 @@ type holder struct {
 	isAwaited   bool
 	unheard     *superstep.Batch // its last batch, until the leader has the notes of that superstep
 
-	votes, local uint64             // from its last answer
-	letters      []superstep.Letter // for its next batch
+	votes, local   uint64                    // from its last answer
+	directMessages []superstep.DirectMessage // for its next batch
 }
 
 func (p *fastPath) isRunning() bool { return p.stage == inSuperstep || p.stage == betweenSupersteps }
@@ -114,14 +115,14 @@ func (p *fastPath) begin(s *scheduler.State, now time.Time) {
 func (p *fastPath) sendSuperstep(now time.Time) {
 	p.stage, p.superstepBegan = inSuperstep, now
 	for _, h := range p.holders {
-		if p.place.Superstep > 0 && h.local == 0 && len(h.letters) == 0 {
+		if p.place.Superstep > 0 && h.local == 0 && len(h.directMessages) == 0 {
 			continue
 		}
-		h.unheard = &superstep.Batch{Place: p.place, Room: answerRoom, Letters: h.letters}
+		h.unheard = &superstep.Batch{Place: p.place, Room: answerRoom, DirectMessages: h.directMessages}
 		if !h.hasBegun {
 			h.unheard.Members = h.members
 		}
-		h.letters, h.local = nil, 0
+		h.directMessages, h.local = nil, 0
 		h.hasBegun, h.isAwaited = true, true
 		p.awaited++
 		if x := p.table.sessionOf(h); x != nil {
@@ -148,14 +149,14 @@ func (p *fastPath) takeAnswer(h *holder, a *superstep.Answer, size int, now time
 	}
 	h.isAwaited, h.votes, h.local = false, a.Votes, a.Local
 	p.exit = max(p.exit, a.Exit)
-	p.news.letters += min(a.Delivered, maxSuperstepLetters)
+	p.news.directMessages += min(a.Delivered, maxSuperstepDirectMessages)
 	if !a.Exit.EndsSuperstep() { // otherwise the worker keeps its notes for the reporting tasks
 		h.unheard = nil
 		p.keepNotes(a.Notes)
 	}
-	for i := range a.Letters {
-		to := p.holderOf[a.Letters[i].To]
-		to.letters = append(to.letters, a.Letters[i])
+	for i := range a.DirectMessages {
+		to := p.holderOf[a.DirectMessages[i].To]
+		to.directMessages = append(to.directMessages, a.DirectMessages[i])
 	}
 	p.awaited--
 	if p.awaited == 0 {
@@ -170,12 +171,13 @@ func (p *fastPath) refuseAnswer(now time.Time) {
 	p.end(now)
 }
 
-// isValid reports whether all letters, notes and votes in an answer come from the members on its worker.
+// isValid reports whether all direct messages, notes and votes in an answer come from the members
+// on its worker.
 func (p *fastPath) isValid(h *holder, a *superstep.Answer) bool {
 	isInGroup := func(position int) bool { return position >= 0 && position < len(p.holderOf) }
 	isOwn := func(position int) bool { return isInGroup(position) && p.holderOf[position] == h }
-	for i := range a.Letters {
-		if l := &a.Letters[i]; !isOwn(l.From) || !isInGroup(l.To) || isOwn(l.To) {
+	for i := range a.DirectMessages {
+		if l := &a.DirectMessages[i]; !isOwn(l.From) || !isInGroup(l.To) || isOwn(l.To) {
 			return false
 		}
 	}
@@ -192,28 +194,28 @@ func (p *fastPath) isValid(h *holder, a *superstep.Answer) bool {
 func (p *fastPath) endSuperstep(now time.Time) {
 	p.stage = betweenSupersteps
 	p.table.release(&p.sentBytes)
-	var votes, letters uint64
+	var votes, messages uint64
 	copies := 0 // each stream encodes its batch
 	for _, h := range p.holders {
 		votes += h.votes
-		letters += min(h.local, maxSuperstepLetters+1) + uint64(len(h.letters))
-		copies += superstep.SizeOf(h.letters)
+		messages += min(h.local, maxSuperstepDirectMessages+1) + uint64(len(h.directMessages))
+		copies += superstep.SizeOf(h.directMessages)
 	}
 	delaysStop := p.Stops && now.Sub(p.roundBegan) >= longSuperstep // only tasks can be cancelled
 	mustEnd := p.exit.EndsSuperstep() || p.EndsWithSuperstep || p.table.isHeld || p.place.Superstep == lastSuperstep || delaysStop
 	isLastRound := p.exit == superstep.AfterRound || votes == uint64(len(p.Group)) || p.isDue(now)
 	switch {
-	case mustEnd, letters == 0 && isLastRound:
+	case mustEnd, messages == 0 && isLastRound:
 		p.end(now)
 		return
 	case p.news.isBacklogged():
 		return
-	case letters > maxSuperstepLetters, !p.table.reserve(&p.sentBytes, copies):
+	case messages > maxSuperstepDirectMessages, !p.table.reserve(&p.sentBytes, copies):
 		p.refuseAnswer(now)
 		return
-	case letters > 0:
+	case messages > 0:
 		p.place.Superstep++
-		p.sentBytes, p.receivedBytes = p.sentBytes+p.receivedBytes, 0 // the letters point into the answers
+		p.sentBytes, p.receivedBytes = p.sentBytes+p.receivedBytes, 0 // the direct messages point into the answers
 	default:
 		p.table.release(&p.receivedBytes)
 		p.news.slowest = max(p.news.slowest, now.Sub(p.roundBegan))
@@ -253,7 +255,7 @@ func (p *fastPath) end(now time.Time) {
 		if !h.isAwaited { // otherwise a new stream needs the batch
 			h.unheard = nil
 		}
-		h.letters = nil
+		h.directMessages = nil
 	}
 	p.table.release(&p.receivedBytes)
 	p.stage, p.news.end = ending, e

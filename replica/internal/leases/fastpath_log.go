@@ -25,12 +25,12 @@ const (
 
 // fastPathNews has the facts about a fast-path run that the log lacks.
 type fastPathNews struct {
-	notes     []record.FastPathNote
-	noteBytes int // a part of fastPathTable.used; includes the notes in command
-	letters   uint64
-	slowest   time.Duration
-	end       *record.FastPathEnd
-	lost      string
+	notes          []record.FastPathNote
+	noteBytes      int // a part of fastPathTable.used; includes the notes in command
+	directMessages uint64
+	slowest        time.Duration
+	end            *record.FastPathEnd
+	lost           string
 
 	command    *record.AdvanceFastPath // the last one, until the log has it
 	isProposed bool
@@ -47,7 +47,7 @@ func sizeOfNote(n record.FastPathNote) int { return superstep.Note{Outcome: n.Ou
 func (p *fastPath) keepNotes(notes []superstep.Note) {
 	n := &p.news
 	for _, note := range notes {
-		outcome := bytes.Clone(note.Outcome) // or it would keep the letters in memory
+		outcome := bytes.Clone(note.Outcome) // or it would keep the direct messages in memory
 		n.notes = append(n.notes, record.FastPathNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Superstep == 0, Outcome: outcome})
 		n.noteBytes += note.Size()
 		p.receivedBytes -= note.Size()
@@ -61,7 +61,7 @@ func (p *fastPath) nextCommand(now time.Time) *record.AdvanceFastPath {
 		return nil
 	}
 	if n.command == nil {
-		hasNews := p.place.Round > n.round || len(n.notes) > 0 || n.letters > 0
+		hasNews := p.place.Round > n.round || len(n.notes) > 0 || n.directMessages > 0
 		isUrgent := p.stage == ending || n.noteBytes >= commandNoteBytes
 		if isDue := hasNews && now.Sub(n.toldAt) >= tellEvery; !isDue && !isUrgent {
 			return nil
@@ -76,8 +76,8 @@ func (p *fastPath) nextCommand(now time.Time) *record.AdvanceFastPath {
 func (p *fastPath) takeNews(now time.Time) *record.AdvanceFastPath {
 	n := &p.news
 	n.serial, n.round, n.toldAt = n.serial+1, p.place.Round, now
-	c := &record.AdvanceFastPath{Loop: p.Loop, FastPath: p.Number, Serial: n.serial, Round: n.round, Letters: n.letters, Slowest: int64(n.slowest)}
-	n.letters, n.slowest = 0, 0
+	c := &record.AdvanceFastPath{Loop: p.Loop, FastPath: p.Number, Serial: n.serial, Round: n.round, DirectMessages: n.directMessages, Slowest: int64(n.slowest)}
+	n.directMessages, n.slowest = 0, 0
 	count := 0
 	for size := 0; count < len(n.notes); count++ {
 		size += sizeOfNote(n.notes[count])

@@ -3,10 +3,10 @@ package leases
 import "farm/internal/work/superstep"
 
 // The leader counts the memory of all fast-path runs together: the pieces of answers that are
-// arriving, the decoded answers, their letters until the next superstep is answered, one encoding
-// of each batch, and the notes that wait for the log. What does not fit ends its fast-path run, and
-// loses nothing. An answer names its size in its first piece, so the leader can skip it without
-// storing it.
+// arriving, the decoded answers, their direct messages until the next superstep is answered, one
+// encoding of each batch, and the notes that wait for the log. What does not fit ends its fast-path
+// run, and loses nothing. An answer names its size in its first piece, so the leader can skip it
+// without storing it.
 
 const (
 	// fastPathMemory is the bound for all fast-path runs.
@@ -15,8 +15,9 @@ const (
 	answerRoom = 64 << 20
 	// maxAnswer is the size of the largest valid answer.
 	maxAnswer = answerRoom + 1<<20
-	// routedLetterBytes is the memory of a letter in the list of its receiver's holder, which grows by doubling.
-	routedLetterBytes = 176
+	// routedDirectMessageBytes is the memory of a direct message in the list of its receiver's
+	// holder, which grows by doubling.
+	routedDirectMessageBytes = 176
 )
 
 // fastPathAccount counts that memory.
@@ -40,7 +41,7 @@ func (m *fastPathAccount) release(part *int) {
 
 // memoryOf returns the bytes that an answer needs after decoding. They include copies of its notes.
 func memoryOf(a *superstep.Answer, encodedBytes int) int {
-	size := max(encodedBytes, superstep.SizeOf(a.Letters)) + routedLetterBytes*len(a.Letters)
+	size := max(encodedBytes, superstep.SizeOf(a.DirectMessages)) + routedDirectMessageBytes*len(a.DirectMessages)
 	for _, n := range a.Notes {
 		size += n.Size()
 	}

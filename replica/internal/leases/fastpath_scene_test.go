@@ -44,7 +44,7 @@ func (w *fastPathWorker) Push(i *api.Instruction) {
 	for _, name := range b.Members {
 		text += " " + name
 	}
-	for _, l := range b.Letters {
+	for _, l := range b.DirectMessages {
 		text += " " + l.Call
 	}
 	if b.Unheard {
@@ -97,10 +97,11 @@ func (s *fastPathScene) succeed() {
 	}
 }
 
-// letters returns one letter for each word. "12x" goes from position 1 to position 2.
-func letters(words string) (list []superstep.Letter) {
+// directMessages returns one direct message for each word. "12x" goes from position 1 to
+// position 2.
+func directMessages(words string) (list []superstep.DirectMessage) {
 	for _, word := range strings.Fields(words) {
-		list = append(list, superstep.Letter{From: int(word[0] - '0'), To: int(word[1] - '0'), Call: word})
+		list = append(list, superstep.DirectMessage{From: int(word[0] - '0'), To: int(word[1] - '0'), Call: word})
 	}
 	return list
 }

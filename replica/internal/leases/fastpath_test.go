@@ -16,10 +16,10 @@ import (
 	"farm/scheduler/record"
 )
 
-func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
+func TestDirectMessagesGoToTheHoldersOfTheirReceivers(t *testing.T) {
 	s := newFastPathScene(t)
-	s.answer(0, superstep.Answer{Letters: letters("01a 02b 01c")})
-	s.answer(2, superstep.Answer{Letters: letters("21d")})
+	s.answer(0, superstep.Answer{DirectMessages: directMessages("01a 02b 01c")})
+	s.answer(2, superstep.Answer{DirectMessages: directMessages("21d")})
 	s.wantSent("| |")
 	s.answer(1, superstep.Answer{})
 	s.wantSent("| run 2.1 01a 01c 21d | run 2.1 02b")
@@ -33,7 +33,7 @@ func TestLettersGoToTheHoldersOfTheirReceivers(t *testing.T) {
 		t.Fatalf("it has %d bytes, and proposes %+v", s.r.fastPaths.used, s.commands)
 	}
 	s.wait(1)
-	if c := s.commit(); c.Round != 3 || c.Letters != 5 || c.Slowest != int64(tellEvery-1) {
+	if c := s.commit(); c.Round != 3 || c.DirectMessages != 5 || c.Slowest != int64(tellEvery-1) {
 		t.Errorf("the command is %+v", c)
 	}
 	s.wait(tellEvery)
@@ -65,7 +65,7 @@ func TestFastPathEndsWithItsRound(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newFastPathScene(t)
 			a := cause(s)
-			a.Letters = letters("01a")
+			a.DirectMessages = directMessages("01a")
 			s.answerAll(a)
 			s.wantSent("| run 2.1 01a |")
 			s.answer(1, superstep.Answer{})
@@ -88,8 +88,8 @@ func TestOnlyAllVotesOfOneRoundEndAFastPath(t *testing.T) {
 }
 
 func TestFastPathEndsWithItsSuperstep(t *testing.T) {
-	large := superstep.Letter{To: 1, Inputs: [][]byte{make([]byte, 600<<10)}}
-	broadcast := []superstep.Letter{large, {To: 2, Inputs: large.Inputs}}
+	large := superstep.DirectMessage{To: 1, Inputs: [][]byte{make([]byte, 600<<10)}}
+	broadcast := []superstep.DirectMessage{large, {To: 2, Inputs: large.Inputs}}
 	limit := func(bytes int) func(*fastPathScene) { return func(s *fastPathScene) { s.r.fastPaths.limit = bytes } }
 	for name, row := range map[string]struct {
 		prepare func(*fastPathScene)
@@ -100,19 +100,19 @@ func TestFastPathEndsWithItsSuperstep(t *testing.T) {
 		"failure":       {answer: superstep.Answer{Exit: superstep.Failure}, unheard: "0"},
 		"other subtask": {answer: superstep.Answer{Exit: superstep.OtherSubtask}, unheard: "0"},
 		"full answer":   {answer: superstep.Answer{Exit: superstep.FullSuperstep}, unheard: "0", isFull: true},
-		"many letters":  {answer: superstep.Answer{Local: maxSuperstepLetters}, isFull: true},
+		"many letters":  {answer: superstep.Answer{Local: maxSuperstepDirectMessages}, isFull: true},
 		"absurd count":  {answer: superstep.Answer{Local: 1<<64 - 1}, isFull: true},
 		"hand-over":     {prepare: func(s *fastPathScene) { s.r.HoldFastPaths(true) }},
 		"limit of a queue": {prepare: func(s *fastPathScene) {
 			s.step(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(9))})
 			s.review()
 		}},
-		"no memory for an answer":  {prepare: limit(500 << 10), answer: superstep.Answer{Letters: broadcast}, unheard: "0", isFull: true},
-		"no memory for its copies": {prepare: limit(1500 << 10), answer: superstep.Answer{Letters: broadcast}, isFull: true},
+		"no memory for an answer":  {prepare: limit(500 << 10), answer: superstep.Answer{DirectMessages: broadcast}, unheard: "0", isFull: true},
+		"no memory for its copies": {prepare: limit(1500 << 10), answer: superstep.Answer{DirectMessages: broadcast}, isFull: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newFastPathScene(t)
-			s.answer(1, superstep.Answer{Letters: letters("12a")})
+			s.answer(1, superstep.Answer{DirectMessages: directMessages("12a")})
 			s.answer(2, superstep.Answer{})
 			if row.prepare != nil {
 				row.prepare(s)
@@ -174,7 +174,7 @@ func TestLongSuperstepReturnsToTheLog(t *testing.T) {
 	for isHeld, limit := range map[bool]time.Duration{false: longSuperstep, true: heldSuperstep} {
 		s := newFastPathScene(t)
 		s.wait(limit - 1)
-		s.answerAll(superstep.Answer{Letters: letters("01a 02b")})
+		s.answerAll(superstep.Answer{DirectMessages: directMessages("01a 02b")})
 		s.answer(2, superstep.Answer{})
 		s.r.HoldFastPaths(isHeld)
 		s.wait(limit - 1)
@@ -182,7 +182,7 @@ func TestLongSuperstepReturnsToTheLog(t *testing.T) {
 			t.Fatal("it ends early")
 		}
 		s.wait(1)
-		s.answer(1, superstep.Answer{Letters: letters("10c"), Notes: []superstep.Note{{Position: 1, Outcome: noteWith("late").Outcome}}})
+		s.answer(1, superstep.Answer{DirectMessages: directMessages("10c"), Notes: []superstep.Note{{Position: 1, Outcome: noteWith("late").Outcome}}})
 		s.wantSent("| run 2.1 01a | run 2.1 02b")
 		if end := s.wantEnd("2.1", "1"); end.Elapsed != int64(2*limit-1) || s.output() != "" {
 			t.Errorf("the end is %+v, and the output %q", end, s.output())
@@ -194,8 +194,8 @@ func TestAnswerBeyondTheMemoryIsSkippedFromItsFirstPiece(t *testing.T) {
 	s := newFastPathScene(t)
 	s.r.fastPaths.limit = 4 << 20
 	body := [][]byte{make([]byte, 5<<19)}
-	first := s.pieces(superstep.Answer{Letters: []superstep.Letter{{From: 0, To: 2, Inputs: body}}})
-	second := s.pieces(superstep.Answer{Letters: []superstep.Letter{{From: 1, To: 2, Inputs: body}}})
+	first := s.pieces(superstep.Answer{DirectMessages: []superstep.DirectMessage{{From: 0, To: 2, Inputs: body}}})
+	second := s.pieces(superstep.Answer{DirectMessages: []superstep.DirectMessage{{From: 1, To: 2, Inputs: body}}})
 	s.receive(0, first[0])
 	s.receive(1, second[0])
 	if used := s.r.fastPaths.used; used < len(body[0]) || used > 3<<20 || s.r.fastPaths.byNumber[s.number].isRunning() {
@@ -210,10 +210,10 @@ func TestAnswerBeyondTheMemoryIsSkippedFromItsFirstPiece(t *testing.T) {
 	}
 }
 
-func TestLettersCountUntilTheirReceiversHaveAnswered(t *testing.T) {
+func TestDirectMessagesCountUntilTheirReceiversHaveAnswered(t *testing.T) {
 	const size = 3 << 20
 	s := newFastPathScene(t)
-	s.answerAll(superstep.Answer{Letters: []superstep.Letter{{To: 1, Call: "a", Inputs: [][]byte{make([]byte, size)}}}})
+	s.answerAll(superstep.Answer{DirectMessages: []superstep.DirectMessage{{To: 1, Call: "a", Inputs: [][]byte{make([]byte, size)}}}})
 	s.wantSent("| run 2.1 a |")
 	if used := s.r.fastPaths.used; used < 2*size || used > 2*size+1000 {
 		t.Errorf("it counts %d bytes for the answer and the batch", used)
@@ -243,10 +243,10 @@ func TestDoubtfulAnswerLosesTheStoreInterval(t *testing.T) {
 		"second answer":   {[]superstep.Answer{{}, {}}, outOfTurn},
 		"other round":     {[]superstep.Answer{{Place: superstep.Place{Round: 3}}}, outOfTurn},
 		"other wave":      {[]superstep.Answer{{Place: superstep.Place{Round: 2, Superstep: 1}}}, outOfTurn},
-		"foreign sender":  {[]superstep.Answer{{Letters: letters("12a")}}, invalid},
-		"no sender":       {[]superstep.Answer{{Letters: []superstep.Letter{{From: -1, To: 1}}}}, invalid},
-		"no receiver":     {[]superstep.Answer{{Letters: letters("03a")}}, invalid},
-		"own receiver":    {[]superstep.Answer{{Letters: letters("00a")}}, invalid},
+		"foreign sender":  {[]superstep.Answer{{DirectMessages: directMessages("12a")}}, invalid},
+		"no sender":       {[]superstep.Answer{{DirectMessages: []superstep.DirectMessage{{From: -1, To: 1}}}}, invalid},
+		"no receiver":     {[]superstep.Answer{{DirectMessages: directMessages("03a")}}, invalid},
+		"own receiver":    {[]superstep.Answer{{DirectMessages: directMessages("00a")}}, invalid},
 		"foreign note":    {[]superstep.Answer{{Notes: []superstep.Note{{Position: 1}}}}, invalid},
 		"oversized note":  {[]superstep.Answer{{Notes: []superstep.Note{{Outcome: make([]byte, record.MaxOutcome+1)}}}}, invalid},
 		"too many voters": {[]superstep.Answer{{Votes: 2}}, invalid},
@@ -313,7 +313,7 @@ func TestBrokenStreamCostsNoRound(t *testing.T) {
 		s := newFastPathScene(t)
 		s.answer(1, superstep.Answer{})
 		s.workers[1].session.StreamBroke(s.now)
-		s.answer(0, superstep.Answer{Letters: letters("01a")})
+		s.answer(0, superstep.Answer{DirectMessages: directMessages("01a")})
 		s.answer(2, superstep.Answer{})
 		s.wantSent("| |")
 		s.connect(1)

@@ -49,7 +49,7 @@ func TestRoundsAndMessagesOfLoopsAreCountedOnBothWays(t *testing.T) {
 	succeed("a") // round 1
 	succeed()    // its message
 	succeed()    // the task that opens the fast-path run
-	o.apply(0, &record.AdvanceFastPath{Loop: "heat", FastPath: o.state.FastPaths(0)[0].Number, Serial: 1, Round: 9, Letters: 20, End: &record.FastPathEnd{}})
+	o.apply(0, &record.AdvanceFastPath{Loop: "heat", FastPath: o.state.FastPaths(0)[0].Number, Serial: 1, Round: 9, DirectMessages: 20, End: &record.FastPathEnd{}})
 	succeed()
 	o.expect(`loop_rounds_total{via="log"} 1`, `loop_rounds_total{via="memory"} 8`,
 		`loop_messages_total{via="log"} 1`, `loop_messages_total{via="memory"} 20`)

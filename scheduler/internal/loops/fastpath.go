@@ -260,7 +260,7 @@ func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Mom
 		h.Pace.Round = record.RecentPeak(h.Pace.Round, c.Slowest)
 	}
 	l.Counts.FastPathRounds += c.Round - x.Round
-	l.Counts.FastPathMessages += c.Letters
+	l.Counts.FastPathMessages += c.DirectMessages
 	x.Round = c.Round
 	l.journalNotes(x, c.Notes, at.Level)
 	l.Changed(x, at.Now)

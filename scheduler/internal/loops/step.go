@@ -673,9 +673,9 @@ func (x *Step) LentTo(t *record.Task, tasks active.TaskTable, level uint64) []by
 	return x.Loan.work
 }
 
-// MayLoseLetterFiles reports whether a loop keeps files, and could use a worker whose release
-// discards the files of the messages on the fast path.
-func (x *Step) MayLoseLetterFiles(workers []*record.Worker, level uint64) bool {
+// MayLoseDirectMessageFiles reports whether a loop keeps files, and could use a worker whose
+// release discards the files of the messages on the fast path.
+func (x *Step) MayLoseDirectMessageFiles(workers []*record.Worker, level uint64) bool {
 	if _, files := lentFields(x.Task.Body); level < since.LentToMessages || files == nil {
 		return false
 	}

@@ -21,7 +21,7 @@
 //  4. The worker reports the changes and the declarations like those of a cell.
 //
 // A plain message needs no reply from the worker, as long as the process can predict that reply
-// (post.go). On the fast path, one exchange can deliver several messages (letters.go).
+// (post.go). On the fast path, one exchange can deliver several messages (directmessage.go).
 //
 // A warm call skips steps 1 and 2. The invariant is that receiver.held has the items whose units the process has. The worker
 // compares items and not versions, so it does not matter who has changed the namespace, or whether the farm has refused a report.

@@ -200,7 +200,7 @@ func (c *exchange) awaitReady() error {
 	c.knowsObjects = len(r.Rest()) > 0 && r.Bool()
 	c.canYield = len(r.Rest()) > 0 && r.Bool()
 	c.canKeep = len(r.Rest()) > 0 && r.Bool()
-	c.knowsLetters = len(r.Rest()) > 0 && r.Bool()
+	c.knowsDirectMessages = len(r.Rest()) > 0 && r.Bool()
 	c.knowsArea = len(r.Rest()) > 0 && r.Bool()
 	if !renewsTemp && c.request.Call != "" {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)

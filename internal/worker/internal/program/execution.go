@@ -311,8 +311,9 @@ func (x *execution) countFiles() (f *outcome.Failure) {
 	if !p.tidy {
 		f = x.countLostFiles()
 	}
-	// A process that delivers letters looks at HOME itself, and ends after a call that adds an entry.
-	isHomeWatched := x.attempt.OnFastPath && p.knowsLetters && p.requests > 1 && p.death == nil
+	// A process that delivers direct messages looks at HOME itself, and ends after a call that adds
+	// an entry.
+	isHomeWatched := x.attempt.OnFastPath && p.knowsDirectMessages && p.requests > 1 && p.death == nil
 	if !isHomeWatched {
 		p.folder.CountHome(x.ctx, &x.attempt.Lost)
 	}
@@ -338,7 +339,7 @@ func (x *execution) contents() workdir.Contents {
 
 // prepare gives the attempt a process with a prepared folder.
 func (x *execution) prepare() (err error) {
-	expectsFiles := x.attempt.Work.KeepFiles && !x.attempt.IsLetter() // few letters create any
+	expectsFiles := x.attempt.Work.KeepFiles && !x.attempt.IsDirectMessage() // few direct messages create any
 	inheritsFiles := x.stage != nil && len(x.stage.inherited) > 0
 	forOneCall := x.attached.Input != nil || expectsFiles || inheritsFiles
 	x.request.Folder = protocol.FolderPrepared

@@ -48,19 +48,19 @@ const (
 type methodCall struct {
 	fields
 	draftCall
-	declarations uint64            // hash of the namespace's declarations at the start
-	storedBytes  int64             // size of the namespace at the start
-	arguments    *api.Manifest     // nil unless they are attached
-	further      []protocol.Letter // see letters.go
-	binds        int               // of the present exchange
-	succeeded    bool              // the process assumes that its changes count
-	removes      bool              // the method has succeeded, and removes its namespace
-	votesToStop  bool              // the method has called farm.VoteToStop
-	answer       string            // the error for the caller of a deployed method, see protocol.Response.Answer
-	object       uint64            // the number for a new receiver
-	costly       bool              // as in the receiver that a new one replaces
-	forbidden    string            // the first thing that a read has done beyond reading
-	changesField bool              // the forbidden act is the change of a field
+	declarations uint64                   // hash of the namespace's declarations at the start
+	storedBytes  int64                    // size of the namespace at the start
+	arguments    *api.Manifest            // nil unless they are attached
+	further      []protocol.DirectMessage // see directmessage.go
+	binds        int                      // of the present exchange
+	succeeded    bool                     // the process assumes that its changes count
+	removes      bool                     // the method has succeeded, and removes its namespace
+	votesToStop  bool                     // the method has called farm.VoteToStop
+	answer       string                   // the error for the caller of a deployed method, see protocol.Response.Answer
+	object       uint64                   // the number for a new receiver
+	costly       bool                     // as in the receiver that a new one replaces
+	forbidden    string                   // the first thing that a read has done beyond reading
+	changesField bool                     // the forbidden act is the change of a field
 
 	runsSince atomic.Pointer[time.Time] // of the method of a read; nil while the process starts, loads or compares
 }
@@ -97,7 +97,7 @@ func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	if work := x.attempt.Work; work.IsMessage {
 		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
 		x.method.arguments, x.attached.Input = x.attached.Input, nil
-		x.method.further = x.listLetters()
+		x.method.further = x.listDirectMessages()
 	}
 }
 
@@ -129,7 +129,7 @@ func (c *exchange) beginCall() {
 	m.forbidden, m.changesField = "", false
 	c.recordRunning(true)
 	m.votesToStop = false
-	c.offerLetters()
+	c.offerDirectMessages()
 	if !c.attempt.IsRead() {
 		c.request.Method.Posts = c.postsOf(c.request.Task)
 	}
@@ -169,8 +169,8 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 		w.Namespace = "" // a method has only its own
 		c.attempt.RecordWhole(w)
 		return r.Err()
-	case t == protocol.FrameNextLetter:
-		return c.beginLetter()
+	case t == protocol.FrameNextDirectMessage:
+		return c.beginDirectMessage()
 	case t == protocol.FramePost && c.request.Method.Posts.Count > 0:
 		return c.post(body)
 	case t == protocol.FrameSend:

@@ -49,25 +49,25 @@ type process struct {
 	meter   *subprocess.Meter
 	entry   *agent.Entry // nil unless it calls methods
 
-	ready        bool              // it has sent its first frame
-	canYield     bool              // its runtime knows Request.YieldAfter
-	canKeep      bool              // its runtime knows Method.Keep
-	knowsLetters bool              // its runtime knows Method.Further
-	knowsArea    bool              // its runtime knows protocol.FrameRequestInArea
-	keeps        bool              // its fields have changes that it has not encoded, see draft.go
-	death        *subprocess.Death // nil while it lives
-	killed       bool              // a signal that the worker has not sent has ended it
-	killsBefore  uint64            // result of confine.MemoryKills at its start
-	cpu          time.Duration     // its processor time up to which attempts have reported it
-	tidy         bool              // it claims that its folder needs no preparation for a task without input files
-	lingering    bool              // as in its last response
-	ignoresStops bool              // as in the response of its present exchange
-	hidesTemp    bool              // it claims that TMPDIR lacks files of earlier calls
-	grown        bool              // its calls have left it with much memory
-	hasContext   bool              // it claims that its present call has a context
-	requests     uint64            // number of the last one
-	gather       frame.Gather      // for requests
-	buf          []byte            // for requests
+	ready               bool              // it has sent its first frame
+	canYield            bool              // its runtime knows Request.YieldAfter
+	canKeep             bool              // its runtime knows Method.Keep
+	knowsDirectMessages bool              // its runtime knows Method.Further
+	knowsArea           bool              // its runtime knows protocol.FrameRequestInArea
+	keeps               bool              // its fields have changes that it has not encoded, see draft.go
+	death               *subprocess.Death // nil while it lives
+	killed              bool              // a signal that the worker has not sent has ended it
+	killsBefore         uint64            // result of confine.MemoryKills at its start
+	cpu                 time.Duration     // its processor time up to which attempts have reported it
+	tidy                bool              // it claims that its folder needs no preparation for a task without input files
+	lingering           bool              // as in its last response
+	ignoresStops        bool              // as in the response of its present exchange
+	hidesTemp           bool              // it claims that TMPDIR lacks files of earlier calls
+	grown               bool              // its calls have left it with much memory
+	hasContext          bool              // it claims that its present call has a context
+	requests            uint64            // number of the last one
+	gather              frame.Gather      // for requests
+	buf                 []byte            // for requests
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.
 	fileBytes   int64                 // as in Config

@@ -48,12 +48,13 @@ type subtasks struct {
 	posted        [protocol.MaxPostArguments][]byte // the last argument of a post in each position
 	ties
 
-	// After a further letter has begun, the fields above count only for that letter.
-	letter  string        // its task; empty before
-	earlier []*api.Submit // of the letters before it
+	// After a further direct message has begun, the fields above count only for that direct
+	// message.
+	directMessage string        // its task; empty before
+	earlier       []*api.Submit // of the direct messages before it
 }
 
-// all returns the subtasks of all letters.
+// all returns the subtasks of all direct messages.
 func (s *subtasks) all() []*api.Submit {
 	if len(s.earlier) == 0 {
 		return s.list
@@ -179,7 +180,7 @@ func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input in
 	s := &x.subtasks
 	var request *api.Submit
 	var total int
-	submitter := subtask.Submitter{ID: cmp.Or(s.letter, x.attempt.Task), Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
+	submitter := subtask.Submitter{ID: cmp.Or(s.directMessage, x.attempt.Task), Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
 		Base: x.attempt.Assign.SubtaskBase, Submitted: len(s.list), CheckSource: x.checkSource}
 	submitter.SizeWith = func(next *namespace.Submission) (_ int, err error) {
 		request, err = subtask.Request(next)

@@ -125,8 +125,8 @@ func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Fold
 		}
 	}
 	how := r.collection()
-	how.Parked = r.IsLetter()
-	if how.Parked && report.Release != nil { // the next letters may wait for this memory
+	how.Parked = r.IsDirectMessage()
+	if how.Parked && report.Release != nil { // the next direct messages may wait for this memory
 		report.Release()
 		report.Release, r.Reserved = nil, 0
 	}

@@ -8,27 +8,29 @@ import (
 	"farm/internal/base/wire/frame"
 )
 
-// Sizes that a letter and an argument have without their content. They are about the memory after decoding.
+// Sizes that a direct message and an argument have without their content. They are about the memory
+// after decoding.
 const (
-	letterBytes   = 80
-	argumentBytes = 24
+	directMessageBytes = 80
+	argumentBytes      = 24
 )
 
 // minSharedBytes is the size from which a copy of an argument costs more than two further messages of the stream.
 const minSharedBytes = 256 << 10
 
-// trustedLetters is the number of letters for which a decoder takes memory before it has seen them.
-const trustedLetters = 1 << 14
+// trustedDirectMessages is the number of direct messages for which a decoder takes memory before it
+// has seen them.
+const trustedDirectMessages = 1 << 14
 
-// Letter is a message without options between two members of a group.
-type Letter struct {
+// DirectMessage is a message without options between two members of a group.
+type DirectMessage struct {
 	From, To        int // positions
 	Call            string
-	Inputs, Encoded [][]byte // as in api.Work; letters share them, so nobody changes them
+	Inputs, Encoded [][]byte // as in api.Work; direct messages share them, so nobody changes them
 }
 
 // BodyBytes returns the size of the call and its arguments.
-func (l *Letter) BodyBytes() int {
+func (l *DirectMessage) BodyBytes() int {
 	n := len(l.Call) + argumentBytes*(len(l.Inputs)+len(l.Encoded))
 	for _, b := range l.Inputs {
 		n += len(b)
@@ -39,8 +41,9 @@ func (l *Letter) BodyBytes() int {
 	return n
 }
 
-// repeats reports whether letter i has the body of its predecessor, as in a broadcast. Such a body travels once.
-func repeats(list []Letter, i int) bool {
+// repeats reports whether direct message i has the body of its predecessor, as in a broadcast. Such
+// a body travels once.
+func repeats(list []DirectMessage, i int) bool {
 	if i == 0 {
 		return false
 	}
@@ -49,8 +52,8 @@ func repeats(list []Letter, i int) bool {
 }
 
 // SizeOf returns the bytes that a list counts for Batch.Room. Its encoding has at most one byte more.
-func SizeOf(list []Letter) int {
-	n := letterBytes * len(list)
+func SizeOf(list []DirectMessage) int {
+	n := directMessageBytes * len(list)
 	for i := range list {
 		if !repeats(list, i) {
 			n += list[i].BodyBytes()
@@ -59,8 +62,8 @@ func SizeOf(list []Letter) int {
 	return n
 }
 
-// encodeLetters returns head and the bytes of a list.
-func encodeLetters(head []byte, list []Letter) Encoding {
+// encodeDirectMessages returns head and the bytes of a list.
+func encodeDirectMessages(head []byte, list []DirectMessage) Encoding {
 	e := encoder{open: slices.Grow(head, copiedBytes(list))}
 	e.open = wire.AppendUint(e.open, uint64(len(list)))
 	for i := range list {
@@ -78,8 +81,8 @@ func encodeLetters(head []byte, list []Letter) Encoding {
 }
 
 // copiedBytes is like SizeOf without the shared arguments.
-func copiedBytes(list []Letter) int {
-	n := letterBytes * len(list)
+func copiedBytes(list []DirectMessage) int {
+	n := directMessageBytes * len(list)
 	for i := range list {
 		if l := &list[i]; !repeats(list, i) {
 			n += l.BodyBytes() - sharedBytesOf(l.Inputs) - sharedBytesOf(l.Encoded)
@@ -117,17 +120,19 @@ func (e *encoder) addArguments(list [][]byte) {
 	}
 }
 
-// ReadLetters is the opposite of encodeLetters. The arguments share the memory of the input. The caller must check the positions.
+// ReadDirectMessages is the opposite of encodeDirectMessages. The arguments share the memory of the
+// input. The caller must check the positions.
 //
-// Three bytes can decode to a hundred. So it leaves the letters beyond MaxLetters unread, which wire.Reader.Done refuses.
-func ReadLetters(r *wire.Reader) []Letter {
-	n := min(r.Count(), MaxLetters)
-	list := slices.Grow([]Letter(nil), min(n, trustedLetters))
-	var l Letter
+// Three bytes can decode to a hundred. So it leaves the direct messages beyond MaxDirectMessages
+// unread, which wire.Reader.Done refuses.
+func ReadDirectMessages(r *wire.Reader) []DirectMessage {
+	n := min(r.Count(), MaxDirectMessages)
+	list := slices.Grow([]DirectMessage(nil), min(n, trustedDirectMessages))
+	var l DirectMessage
 	for ; n > 0 && r.Err() == nil; n-- {
 		l.From, l.To = int(r.Uint()), int(r.Uint())
 		if isRepeated := r.Bool(); !isRepeated {
-			if call := r.Bytes(); string(call) != l.Call { // most letters can share the string
+			if call := r.Bytes(); string(call) != l.Call { // most direct messages can share the string
 				l.Call = string(call)
 			}
 			l.Inputs, l.Encoded = frame.ReadBlobs(r), frame.ReadBlobs(r)

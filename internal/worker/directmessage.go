@@ -13,45 +13,46 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// On the fast path, one request can have further letters for the namespace. The child runs them one
-// by one, each like a request of its own, and merges their responses. It sends frameNextLetter
-// before each. So each letter gets the whole timeout, and the worker knows which one has ended the
-// child.
+// On the fast path, one request can have further direct messages for the namespace. The child runs
+// them one by one, each like a request of its own, and merges their responses. It sends
+// frameNextDirectMessage before each. So each direct message gets the whole timeout, and the worker
+// knows which one has ended the child.
 
-// letter is a further message of a request.
-type letter struct {
+// directMessage is a further message of a request.
+type directMessage struct {
 	task, call      string
 	inputs, encoded [][]byte
 }
 
-// listLetters returns the letters that can follow the work of an attempt. The caller must hold the lock.
-func listLetters(a *runner.Attempt) []letter {
-	next := a.NextLetters(func(string) bool { return a.Shared == nil })
-	letters := make([]letter, len(next))
+// listDirectMessages returns the direct messages that can follow the work of an attempt. The caller
+// must hold the lock.
+func listDirectMessages(a *runner.Attempt) []directMessage {
+	next := a.NextDirectMessages(func(string) bool { return a.Shared == nil })
+	messages := make([]directMessage, len(next))
 	for i := range next {
-		letters[i] = letter{task: a.FurtherTask(i), call: next[i].Call, inputs: next[i].Inputs, encoded: next[i].Encoded}
+		messages[i] = directMessage{task: a.FurtherTask(i), call: next[i].Call, inputs: next[i].Inputs, encoded: next[i].Encoded}
 	}
-	return letters
+	return messages
 }
 
-func appendLetters(b []byte, letters []letter, g *frame.Gather) []byte {
-	b = wire.AppendUint(b, uint64(len(letters)))
-	for _, l := range letters {
+func appendDirectMessages(b []byte, messages []directMessage, g *frame.Gather) []byte {
+	b = wire.AppendUint(b, uint64(len(messages)))
+	for _, l := range messages {
 		b = wire.AppendString(wire.AppendString(b, l.task), l.call)
 		b = g.AppendBlobs(frame.AppendBlobs(b, l.inputs), l.encoded)
 	}
 	return b
 }
 
-func readLetters(r *wire.Reader) (letters []letter) {
+func readDirectMessages(r *wire.Reader) (messages []directMessage) {
 	for range r.Count() {
-		letters = append(letters, letter{task: r.String(), call: r.String(), inputs: frame.ReadBlobs(r), encoded: frame.ReadBlobs(r)})
+		messages = append(messages, directMessage{task: r.String(), call: r.String(), inputs: frame.ReadBlobs(r), encoded: frame.ReadBlobs(r)})
 	}
-	return letters
+	return messages
 }
 
-// beginLetter handles frameNextLetter.
-func (p *process) beginLetter(req *request) error {
+// beginDirectMessage handles frameNextDirectMessage.
+func (p *process) beginDirectMessage(req *request) error {
 	if req.announced == len(req.further) {
 		return frame.ErrInvalid
 	}
@@ -68,12 +69,13 @@ func (req *request) furtherBegun(res result) int {
 	return req.announced
 }
 
-// nextLetter is the child's side of frameNextLetter.
-func (c *connection) nextLetter() {
-	_ = c.send(frameNextLetter, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
+// nextDirectMessage is the child's side of frameNextDirectMessage.
+func (c *connection) nextDirectMessage() {
+	_ = c.send(frameNextDirectMessage, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
 }
 
-// answerAll runs in the child. It answers a request with the first ones of its further letters.
+// answerAll runs in the child. It answers a request with the first ones of its further direct
+// messages.
 func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 	if len(req.further) == 0 {
 		return e.answer(ctx, req)
@@ -84,15 +86,16 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 	resp := e.answer(ctx, req)
 	for _, l := range req.further {
 		allocated += e.allocations.Take()
-		// The worker keeps checkpoints by attempt, so the next letter would load one that is not its own.
-		if !e.mayBeginLetter(began, allocated) || !resp.canBeContinued(req) || e.usedCheckpoint.Load() {
+		// The worker keeps checkpoints by attempt, so the next direct message would load one that
+		// is not its own.
+		if !e.mayBeginDirectMessage(began, allocated) || !resp.canBeContinued(req) || e.usedCheckpoint.Load() {
 			break
 		}
 		req.task, req.call, req.inputs, req.encoded, req.omitted = l.task, l.call, l.inputs, l.encoded, nil
 		req.mayKeep = req.mayKeep && len(resp.delta.Put) == 0 // a response has items or leaves a draft, but not both
-		e.nextLetter()
+		e.nextDirectMessage()
 		next := e.answer(ctx, req)
-		if next.failure != nil && next.failure.Kind == outcome.Incomplete { // the worker would repeat all letters
+		if next.failure != nil && next.failure.Kind == outcome.Incomplete { // the worker would repeat all direct messages
 			resp.skipsLast, resp.retireChild = true, next.retireChild
 			break
 		}
@@ -101,8 +104,9 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 	return resp
 }
 
-// canBeContinued reports whether a further letter can run after this response. The child sends one
-// response for all letters, so this response must have nothing that a merge would lose.
+// canBeContinued reports whether a further direct message can run after this response. The child
+// sends one response for all direct messages, so this response must have nothing that a merge would
+// lose.
 func (resp *response) canBeContinued(req *request) bool {
 	isPlain := resp.failure == nil && !resp.retireChild && resp.condition == nsimport.Condition{}
 	if !isPlain || len(resp.delta.Delete)+len(resp.patches) > 0 {
@@ -116,7 +120,7 @@ func (resp *response) canBeContinued(req *request) bool {
 	return true
 }
 
-// after adds the effects of the earlier letters to a response, and returns it.
+// after adds the effects of the earlier direct messages to a response, and returns it.
 func (resp *response) after(earlier *response) *response {
 	put := earlier.delta.Put
 	if resp.failure != nil {

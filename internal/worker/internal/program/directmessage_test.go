@@ -45,7 +45,8 @@ func (b inboxes) task(function string, args ...any) tasks.Task {
 	return tasks.Task{Source: fmt.Sprintf("%s(%q)", function, args[0])}
 }
 
-// loop runs four rounds, of which the third has letters. It returns the results of both members, and then the output.
+// loop runs four rounds, of which the third has direct messages. It returns the results of both
+// members, and then the output.
 func (b inboxes) loop(words string, storeEvery, timeout time.Duration) (results []string, err error) {
 	b.Helper()
 	name := "inbox" + tasks.NewID()
@@ -73,7 +74,7 @@ func (b inboxes) loop(words string, storeEvery, timeout time.Duration) (results 
 	return results, nil
 }
 
-func TestLettersEqualSingleMessages(t *testing.T) {
+func TestDirectMessagesEqualSingleMessages(t *testing.T) {
 	tier.Nightly(t)
 	const words = "a b change c change other:d e vote f file file g change h other:i other:j"
 	eachInbox(t, func(t *testing.T, b inboxes) {
@@ -89,7 +90,7 @@ func TestLettersEqualSingleMessages(t *testing.T) {
 	})
 }
 
-func TestEachLetterHasItsOwnOutput(t *testing.T) {
+func TestEachDirectMessageHasItsOwnOutput(t *testing.T) {
 	tier.Nightly(t)
 	const words = "other:a other:print other:print other:flood other:print other:lines other:lines other:lines other:lines other:print"
 	eachInbox(t, func(t *testing.T, b inboxes) {
@@ -102,7 +103,7 @@ func TestEachLetterHasItsOwnOutput(t *testing.T) {
 	})
 }
 
-func TestEachLetterHasItsOwnSubtasks(t *testing.T) {
+func TestEachDirectMessageHasItsOwnSubtasks(t *testing.T) {
 	tier.Nightly(t)
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		got, err := b.loop("other:many other:many other:many", time.Hour, 0)
@@ -113,7 +114,7 @@ func TestEachLetterHasItsOwnSubtasks(t *testing.T) {
 	})
 }
 
-func TestFailureNamesItsLetter(t *testing.T) {
+func TestFailureNamesItsDirectMessage(t *testing.T) {
 	tier.Nightly(t)
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		for word, want := range map[string]string{"panic": "on purpose", "exit": "exit"} {
@@ -126,7 +127,7 @@ func TestFailureNamesItsLetter(t *testing.T) {
 }
 
 // On a slow machine, the timeout can end an earlier call. The test then tries a longer one.
-func TestTimeoutNamesItsLetter(t *testing.T) {
+func TestTimeoutNamesItsDirectMessage(t *testing.T) {
 	tier.Nightly(t)
 	eachInbox(t, func(t *testing.T, b inboxes) {
 		var err error

@@ -9,8 +9,8 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// maxLocalBytes limits the arguments of the letters that one superstep sends to members on the same
-// worker. The leader never sees these letters, so its limits do not count them.
+// maxLocalBytes limits the arguments of the direct messages that one superstep sends to members on
+// the same worker. The leader never sees these direct messages, so its limits do not count them.
 const maxLocalBytes = 256 << 20
 
 // collect keeps the subtasks of a call until the next superstep.
@@ -19,19 +19,19 @@ func (m *member) collect(subtasks []*api.Submit) {
 	m.sent = append(m.sent, subtasks...)
 	for _, x := range subtasks {
 		to, isInGroup := s.positions[x.Namespace]
-		if !isInGroup || !m.isLetter(x) {
+		if !isInGroup || !m.isDirectMessage(x) {
 			s.exitWith(superstep.OtherSubtask)
 			continue
 		}
-		m.letters = append(m.letters, superstep.Letter{From: m.position, To: to, Call: x.Work.Call, Inputs: x.Work.Inputs, Encoded: x.Work.Encoded})
+		m.directMessages = append(m.directMessages, superstep.DirectMessage{From: m.position, To: to, Call: x.Work.Call, Inputs: x.Work.Inputs, Encoded: x.Work.Encoded})
 		if s.byPosition[to] != nil {
-			s.countLocal(m.letters[len(m.letters)-1])
+			s.countLocal(m.directMessages[len(m.directMessages)-1])
 		}
 	}
 }
 
-// countLocal counts a letter that stays on this worker.
-func (s *fastPath) countLocal(l superstep.Letter) {
+// countLocal counts a direct message that stays on this worker.
+func (s *fastPath) countLocal(l superstep.DirectMessage) {
 	s.local++
 	s.localBytes += unsharedBytes(l.Inputs, s.lastLocal.Inputs) + unsharedBytes(l.Encoded, s.lastLocal.Encoded)
 	s.lastLocal = l
@@ -40,8 +40,8 @@ func (s *fastPath) countLocal(l superstep.Letter) {
 	}
 }
 
-// unsharedBytes returns the size of the arguments that do not use the memory of the previous letter's arguments.
-// So a broadcast counts once.
+// unsharedBytes returns the size of the arguments that do not use the memory of the previous direct
+// message's arguments. So a broadcast counts once.
 func unsharedBytes(arguments, previous [][]byte) (size int) {
 	for i, b := range arguments {
 		isShared := i < len(previous) && len(b) > 0 && len(b) == len(previous[i]) && &b[0] == &previous[i][0]
@@ -52,10 +52,10 @@ func unsharedBytes(arguments, previous [][]byte) (size int) {
 	return size
 }
 
-// isLetter reports whether a superstep.Letter and the patterns of its receiver say all that a
-// subtask says. A false "no" only costs time, but a false "yes" would ignore an option. So a test
-// sets each field of the messages in turn.
-func (p *patterns) isLetter(x *api.Submit) bool {
+// isDirectMessage reports whether a superstep.DirectMessage and the patterns of its receiver say
+// all that a subtask says. A false "no" only costs time, but a false "yes" would ignore an option.
+// So a test sets each field of the messages in turn.
+func (p *patterns) isDirectMessage(x *api.Submit) bool {
 	return x.Work != nil && !hasOptions(x) && isPlainMessage(x.Work) && p.runsLikePart(x)
 }
 

@@ -10,15 +10,15 @@ import (
 	"farm/internal/value"
 )
 
-// Each series continues with the letters that a response leaves out, as the tracker does.
-func TestFurtherLettersEqualSingleOnes(t *testing.T) {
+// Each series continues with the direct messages that a response leaves out, as the tracker does.
+func TestFurtherDirectMessagesEqualSingleOnes(t *testing.T) {
 	const source = `import "farm"; var A, B int
 		func SetA(n int) { A = 10*A + n; farm.Send("x", "F", A, make([]float64, 1000)); farm.Send("y", "F", A, make([]float64, 1000)) }
 		func SetB(n int) { B = 10*B + n; farm.VoteToStop() }`
-	var letters []letter
+	var messages []directMessage
 	for i, call := range []string{"SetA", "SetB", "SetA", "SetA"} {
 		encoded, _ := value.FromGo(i + 1)
-		letters = append(letters, letter{task: "t/" + string(rune('a'+i)), call: call, inputs: [][]byte{nil}, encoded: [][]byte{encoded}})
+		messages = append(messages, directMessage{task: "t/" + string(rune('a'+i)), call: call, inputs: [][]byte{nil}, encoded: [][]byte{encoded}})
 	}
 	type effects struct {
 		items     map[string][]byte
@@ -27,8 +27,8 @@ func TestFurtherLettersEqualSingleOnes(t *testing.T) {
 	}
 	deliver := func(engine string, together, mayKeep bool) effects {
 		var req *request
-		e := newLiveEngine(host{stdout: io.Discard, stderr: io.Discard, nextLetter: func() { req.announced++ }}).(*liveEngine)
-		e.mayBeginLetter = func(time.Time, int64) bool { return true }
+		e := newLiveEngine(host{stdout: io.Discard, stderr: io.Discard, nextDirectMessage: func() { req.announced++ }}).(*liveEngine)
+		e.mayBeginDirectMessage = func(time.Time, int64) bool { return true }
 		got := effects{items: e.run(t.Context(), &request{namespace: "s", source: source, engine: engine}).delta.Put}
 		add := func(resp *response) {
 			if resp.failure != nil {
@@ -39,7 +39,7 @@ func TestFurtherLettersEqualSingleOnes(t *testing.T) {
 			}
 			got.submitted, got.votes = append(got.submitted, resp.submitted...), got.votes || resp.votesToStop
 		}
-		for rest := letters; len(rest) > 0; rest = rest[1+req.announced:] {
+		for rest := messages; len(rest) > 0; rest = rest[1+req.announced:] {
 			l := rest[0]
 			req = &request{namespace: "s", message: true, task: l.task, call: l.call, inputs: l.inputs, encoded: l.encoded, mayKeep: mayKeep}
 			req.place.Round = 1

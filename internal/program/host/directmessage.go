@@ -14,8 +14,8 @@ import (
 
 // This file checks and encodes messages, for a worker and for a unit test alike.
 
-// Letter is a message as a method has written it.
-type Letter struct {
+// DirectMessage is a message as a method has written it.
+type DirectMessage struct {
 	Namespace string
 	Call
 	Options any    // the description of a task, or nil
@@ -39,8 +39,9 @@ type encodedCall struct {
 	misfit    string   // see protocol.Envelope
 }
 
-// encode checks a letter, and encodes its call and its reply. If the letter asks for no reply, that result is zero.
-func (l Letter) encode() (call, reply encodedCall, err error) {
+// encode checks a direct message, and encodes its call and its reply. If the direct message asks
+// for no reply, that result is zero.
+func (l DirectMessage) encode() (call, reply encodedCall, err error) {
 	call, err = l.Call.encode(false)
 	if err != nil || l.Reply == nil {
 		return call, reply, err

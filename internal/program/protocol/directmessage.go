@@ -1,0 +1,66 @@
+package protocol
+
+import (
+	"time"
+
+	"farm/internal/base/process/quietpipe"
+	"farm/internal/base/wire"
+	"farm/internal/base/wire/frame"
+)
+
+// A process begins no further direct message once an exchange has reached one of these limits. So
+// other tasks get the slot, and only the last direct message can be the cause if the process has
+// used too much memory.
+const (
+	DirectMessagesTime      = 20 * time.Millisecond
+	directMessagesAllocated = 4 << 20 // bytes
+)
+
+// MayBeginDirectMessage reports whether an exchange that has allocated so many bytes can have a
+// further direct message.
+//
+// An exchange also ends after a direct message that prints, so that all its output belongs to its
+// last direct message. The process sees output in its own pipes, because the worker leaves it
+// unread for DirectMessagesTime. So if the pipes are empty and that time has not passed, nothing
+// was printed.
+func MayBeginDirectMessage(began time.Time, allocated int64) bool {
+	const stdout, stderr = 1, 2
+	hasNoOutput := quietpipe.IsEmpty(stdout) && quietpipe.IsEmpty(stderr) // before the look at the clock
+	return hasNoOutput && time.Since(began) < DirectMessagesTime && allocated < directMessagesAllocated
+}
+
+// DirectMessage is a further message to the receiver of a request. The process delivers these
+// direct messages in order, and may stop before any of them. It always stops after a call that has
+// failed or has left something behind. It sends FrameNextDirectMessage before each direct message.
+// The response has the result of the last call, and the changes of all calls.
+type DirectMessage struct {
+	Task, Call string
+	Arguments  [][]byte
+	Posts      Posts
+}
+
+// furtherMark begins Method.Further. Only a process that knows it gets it.
+const furtherMark = 33
+
+func (m *Method) appendFurther(b []byte, g *frame.Gather) []byte {
+	if m == nil || len(m.Further) == 0 {
+		return b
+	}
+	b = wire.AppendUint(append(b, furtherMark), uint64(len(m.Further)))
+	for i := range m.Further {
+		l := &m.Further[i]
+		b = wire.AppendString(wire.AppendString(b, l.Task), l.Call)
+		b = l.Posts.append(g.AppendBlobs(b, l.Arguments))
+	}
+	return b
+}
+
+func (m *Method) readFurther(in *wire.Reader) {
+	if !skipMark(in, furtherMark) {
+		return
+	}
+	m.Further = make([]DirectMessage, in.Count())
+	for i := range m.Further {
+		m.Further[i] = DirectMessage{Task: in.String(), Call: in.String(), Arguments: frame.ReadBlobs(in), Posts: readPosts(in)}
+	}
+}

@@ -1,0 +1,44 @@
+package program
+
+import (
+	"farm/internal/base/wire/frame"
+	"farm/internal/program/protocol"
+	"farm/internal/work/kinds"
+)
+
+// On the fast path, one exchange can deliver several direct messages, see protocol.DirectMessage.
+// The process announces each of them. So each gets the whole timeout and its own limits for
+// subtasks, and the worker knows which one has ended the process.
+
+// listDirectMessages returns the direct messages that can follow the call. The caller must hold the
+// lock.
+func (x *execution) listDirectMessages() []protocol.DirectMessage {
+	next := x.attempt.NextDirectMessages(func(call string) bool { return kinds.ReceiverOf(call) == x.identity.receiver })
+	messages := make([]protocol.DirectMessage, len(next))
+	for i := range next {
+		task := x.attempt.FurtherTask(i)
+		messages[i] = protocol.DirectMessage{Task: task, Call: next[i].Call, Arguments: next[i].Encoded, Posts: x.postsOf(task)}
+	}
+	return messages
+}
+
+// offerDirectMessages adds the direct messages to the request if its process can deliver them.
+func (c *exchange) offerDirectMessages() {
+	c.attempt.FurtherBegun, c.request.Method.Further = 0, nil
+	if c.knowsDirectMessages && !c.method.encodes && len(c.method.further) > 0 {
+		c.request.Method.Further = c.method.further
+		c.output.Hold(protocol.DirectMessagesTime)
+	}
+}
+
+// beginDirectMessage handles protocol.FrameNextDirectMessage.
+func (c *exchange) beginDirectMessage() error {
+	further, s := c.request.Method.Further, &c.subtasks
+	if c.attempt.FurtherBegun == len(further) {
+		return frame.ErrInvalid
+	}
+	*s = subtasks{directMessage: further[c.attempt.FurtherBegun].Task, earlier: s.all(), ties: s.ties}
+	c.attempt.FurtherBegun++
+	c.link.NextInput()
+	return nil
+}
