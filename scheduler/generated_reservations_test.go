@@ -10,7 +10,7 @@ import (
 // This file has the bound of the slots that loops keep: they can delay other work, but never block
 // it. testdata/slotreservations.txt shows which slots a loop keeps.
 
-const idleKeeper faultKind = "a loop keeps slots although it does not run"
+const idleStatefulProcess faultKind = "a loop keeps slots although it does not run"
 
 // Upper bounds for the time between two reviews of a loop, and for its patience.
 const (
@@ -43,11 +43,11 @@ func newAllocationWatch() *allocationWatch {
 
 func (u *allocationWatch) follow(h *history, e *event) {
 	for _, x := range h.s.Loops(nil) {
-		u.checkKeeper(h, x, e.command == entryBegins)
+		u.checkStatefulProcess(h, x, e.command == entryBegins)
 	}
 }
 
-func (u *allocationWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool) {
+func (u *allocationWatch) checkStatefulProcess(h *history, x *StepInfo, entryBegins bool) {
 	keeps := KeptSlots(h.s, x.ID) > 0
 	isOwn := func(t *Task) bool { return StepOf(t) == x.ID }
 	hasNoTask := x.Cells+x.Messages == 0 // it uses the fast path, or the next portion of its parts is due
@@ -58,14 +58,14 @@ func (u *allocationWatch) checkKeeper(h *history, x *StepInfo, entryBegins bool)
 	case keeps && x.State == Running && HoldsAnchors(h.s, x.ID):
 		u.ran[x.ID], u.idle[x.ID] = now, 0
 	case keeps && (x.State != Running || IsQueuePaused(h.s, x.Task)):
-		h.fail(idleKeeper, "loop %s is %s, or its queue is paused", x.ID, x.State)
+		h.fail(idleStatefulProcess, "loop %s is %s, or its queue is paused", x.ID, x.State)
 	case !isKnown || !keeps || goesOnWithoutTask || slices.ContainsFunc(h.running(), isOwn):
 		u.ran[x.ID], u.idle[x.ID] = now, 0
 	case !entryBegins:
 	case u.idle[x.ID] == 0 && now >= u.ran[x.ID]+reviewWithin:
 		u.idle[x.ID] = now
 	case u.idle[x.ID] != 0 && now >= u.idle[x.ID]+patienceWithin:
-		h.fail(idleKeeper, "loop %s has had no running task for %s", x.ID, describeTime(now-u.ran[x.ID]))
+		h.fail(idleStatefulProcess, "loop %s has had no running task for %s", x.ID, describeTime(now-u.ran[x.ID]))
 	}
 }
 

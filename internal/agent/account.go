@@ -20,7 +20,7 @@ import (
 // Only the turns assume the worst. Any task can change all its variables, but most change few. So
 // evictions and refusals follow measurements, and the sizes of the variables that are on their way.
 //
-// The account never ends the keeper of a draft. It asks the tracker for a store instead.
+// The account never ends the process of a draft. It asks the tracker for a store instead.
 
 const (
 	// watchInterval is the time between two measurements while a large namespace is loaded or stored.
@@ -89,7 +89,8 @@ type transit struct {
 	bytes   int64
 }
 
-// isOver reports whether the farm has the changes. A store waits once more after its keeper has encoded.
+// isOver reports whether the farm has the changes. A store waits once more after its stateful
+// process has encoded.
 func (t transit) isOver() bool {
 	return t.attempt.State == attempts.Removed || (t.attempt.State == attempts.Waiting && !t.attempt.Stores())
 }

@@ -66,17 +66,17 @@ func (p *sizedProcess) store(t *testing.T) (hasWaited bool) {
 
 func TestAccountEvictsWhatIsWorthLeast(t *testing.T) {
 	g := newAccount()
-	keeper, awaiting := g.addProcess(150, Irreplaceable), g.addProcess(100, AwaitsDraft)
+	process, awaiting := g.addProcess(150, Irreplaceable), g.addProcess(100, AwaitsDraft)
 	small, large, useless := g.addProcess(20, Warm), g.addProcess(60, Warm), g.addProcess(5, Useless)
 	g.evict()
-	if useless.size+large.size > 0 || min(keeper.size, awaiting.size, small.size) == 0 {
-		t.Errorf("the sizes are %d, %d, %d, %d and %d", keeper.size, awaiting.size, small.size, large.size, useless.size)
+	if useless.size+large.size > 0 || min(process.size, awaiting.size, small.size) == 0 {
+		t.Errorf("the sizes are %d, %d, %d, %d and %d", process.size, awaiting.size, small.size, large.size, useless.size)
 	}
-	keeper.size = 400 * megabytes
-	keeper.Release(keeper.size)
+	process.size = 400 * megabytes
+	process.Release(process.size)
 	g.evict()
-	if keeper.size == 0 || awaiting.size+small.size > 0 {
-		t.Errorf("beside a large keeper, the sizes are %d, %d and %d", keeper.size, awaiting.size, small.size)
+	if process.size == 0 || awaiting.size+small.size > 0 {
+		t.Errorf("beside a large keeper, the sizes are %d, %d and %d", process.size, awaiting.size, small.size)
 	}
 }
 

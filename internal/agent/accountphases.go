@@ -53,7 +53,7 @@ func (e *Entry) Claim(a *attempts.Attempt, held int64) {
 		return
 	}
 	e.claim = claim{attempt: a, held: held}
-	if a.Keeper() == nil {
+	if a.StatefulProcess() == nil {
 		e.changing = max(min(held/2, a.Namespace.ItemBytes), a.Namespace.SmallBytes)
 	}
 	e.agent.account.busy = append(e.agent.account.busy, e)
@@ -71,7 +71,7 @@ func (e *Entry) Begin(stop func() bool) (goal int64) {
 	g := e.agent
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if e.planned == 0 && e.attempt.Keeper() == nil {
+	if e.planned == 0 && e.attempt.StatefulProcess() == nil {
 		e.planned = max(e.bytes, 2*e.changing)
 		e.awaitTurn(stop)
 	}

@@ -160,9 +160,9 @@ func (g *Agent) Unstart(a *attempts.Attempt) {
 }
 
 // Encoded is like Unstart, see attempts.Tracker.Encoded.
-func (g *Agent) Encoded(a *attempts.Attempt, keeper attempts.Process, changes attempts.ItemDelta) {
+func (g *Agent) Encoded(a *attempts.Attempt, process attempts.Process, changes attempts.ItemDelta) {
 	g.vacate(a)
-	g.tracker.Encoded(a, keeper, changes, time.Now())
+	g.tracker.Encoded(a, process, changes, time.Now())
 }
 
 // ReturnWaiting gives all attempts that have not started back to the leader. The caller must hold the

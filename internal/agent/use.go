@@ -66,8 +66,9 @@ func noticeable(told, is, least int64) bool {
 // MustCollect is attempts.Tracker.MustCollect. The caller must hold the lock.
 func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCollect(a) }
 
-// HasRoomForKeeper is attempts.Tracker.HasRoomForKeeper. The caller must hold the lock.
-func (g *Agent) HasRoomForKeeper() bool { return g.tracker.HasRoomForKeeper() }
+// HasRoomForStatefulProcess is attempts.Tracker.HasRoomForStatefulProcess. The caller must hold the
+// lock.
+func (g *Agent) HasRoomForStatefulProcess() bool { return g.tracker.HasRoomForStatefulProcess() }
 
 // followLoan adapts the memory limit of the process to the loan for drafts. The caller must hold the lock.
 func (g *Agent) followLoan() {

@@ -23,8 +23,8 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if a.NeedsStores && a.InStoreInterval() { // a wait would undo its changes, and with them the draft
 		return &childless{executor: e, err: runner.DraftLost("the code of the namespace can wait, save checkpoints or import namespaces")}
 	}
-	if a.Keeper() != nil {
-		return e.prepareInKeeper(a)
+	if a.StatefulProcess() != nil {
+		return e.prepareInStatefulProcess(a)
 	}
 	if c := e.chooseChild(a); c != nil {
 		return c
@@ -163,7 +163,7 @@ func (c *child) Start(a *attempts.Attempt) {
 	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
 	e.limitIdleMemory()
 	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), supplement: c.supplement, cpuBefore: c.process.meter.CPU()}
-	cr.inKeeper = a.Keeper() != nil
+	cr.inStatefulProcess = a.StatefulProcess() != nil
 	if len(a.Assign.Feeds) > 0 {
 		cr.wanted, c.stopReading = context.WithCancel(context.Background())
 	}

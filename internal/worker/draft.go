@@ -12,12 +12,13 @@ import (
 )
 
 // In a store interval of a loop, a child can leave the changes of a cell in its engine. It is then
-// the keeper of its namespace's draft, and no search of the pool finds it. Only an attempt for
-// which the tracker names this very child gets it, and that attempt gets no other child. A keeper
-// becomes an ordinary child again by encoding its changes. Otherwise it ends with its draft.
+// the process of its namespace's draft, and no search of the pool finds it. Only an attempt for
+// which the tracker names this very child gets it, and that attempt gets no other child. A stateful
+// process becomes an ordinary child again by encoding its changes. Otherwise it ends with its
+// draft.
 //
-// A keeper encodes in place of an attempt, which then starts once more: if the attempt stores, if
-// its code declares something, or if the child cannot give it the right memory.
+// A stateful process encodes in place of an attempt, which then starts once more: if the attempt
+// stores, if its code declares something, or if the child cannot give it the right memory.
 
 // keeping is the part of a child that concerns a draft. The agent's lock guards it.
 type keeping struct {
@@ -25,11 +26,11 @@ type keeping struct {
 	mustEncode bool // it runs no further cell before it has encoded them
 }
 
-// prepareInKeeper is Prepare for an attempt whose draft is in a process.
-func (e *cellExecutor) prepareInKeeper(a *attempts.Attempt) agent.Execution {
-	c, _ := a.Keeper().(*child)
+// prepareInStatefulProcess is Prepare for an attempt whose draft is in a process.
+func (e *cellExecutor) prepareInStatefulProcess(a *attempts.Attempt) agent.Execution {
+	c, _ := a.StatefulProcess().(*child)
 	if c == nil || c.retired || c.loadMode(a.Namespace) != loadNothing {
-		return &childless{executor: e, err: runner.DraftLost(runner.KeeperEnded)}
+		return &childless{executor: e, err: runner.DraftLost(runner.StatefulProcessEnded)}
 	}
 	return c
 }
@@ -55,23 +56,24 @@ func (c *child) newDraftRequest() *request {
 }
 
 // mayKeep reports whether a child can keep the changes of an attempt. A small namespace encodes
-// fast, and is not worth a child of its own. The keepers leave a child for each slot.
+// fast, and is not worth a child of its own. The stateful processes leave a child for each slot.
 func (e *cellExecutor) mayKeep(c *child, a *runner.Attempt) bool {
 	if !a.MayKeep() || loadsFast(a.Namespace) {
 		return false
 	}
 	isCell := a.Work.Set == nil && !a.Assign.Fold && len(a.Assign.Receivers) == 0
-	return isCell && (c.keeps || e.hasPlaceForKeeper(a.Namespace))
+	return isCell && (c.keeps || e.hasPlaceForStatefulProcess(a.Namespace))
 }
 
-// hasPlaceForKeeper reports whether a further child can keep the draft of a namespace. The tracker
-// counts only variables, so the further places for large drafts also need the memory of their children.
-func (e *cellExecutor) hasPlaceForKeeper(next *attempts.CachedNamespace) bool {
+// hasPlaceForStatefulProcess reports whether a further child can keep the draft of a namespace. The
+// tracker counts only variables, so the further places for large drafts also need the memory of
+// their children.
+func (e *cellExecutor) hasPlaceForStatefulProcess(next *attempts.CachedNamespace) bool {
 	const childBytes = 12 << 20 // that a child shares with no other one
-	var keepers, large int
+	var processes, large int
 	var bytes int64
 	count := func(ns *attempts.CachedNamespace, held int64) {
-		keepers++
+		processes++
 		if ns.IsLargeDraft() {
 			large++
 			bytes += max(held, 2*ns.ItemBytes) + childBytes
@@ -87,7 +89,7 @@ func (e *cellExecutor) hasPlaceForKeeper(next *attempts.CachedNamespace) bool {
 	if e.cfg.Memory == 0 || bytes <= e.cfg.Memory {
 		places += min(large, e.largePlaces)
 	}
-	return keepers <= places && (next.IsLargeDraft() || e.Agent.HasRoomForKeeper())
+	return processes <= places && (next.IsLargeDraft() || e.Agent.HasRoomForStatefulProcess())
 }
 
 // servesStoreIntervals reports whether a child keeps a draft, or will keep the next one of its
@@ -117,10 +119,11 @@ func (res result) asksToEncode() bool {
 	return res.answered && res.response.keeps && res.response.mustEncode
 }
 
-// passOnEncoded gives the changes of a keeper to the tracker. The caller must hold the lock.
+// passOnEncoded gives the changes of a stateful process to the tracker. The caller must hold the
+// lock.
 func (c *child) passOnEncoded(changes attempts.ItemDelta) {
 	a, ns := &c.attempt, c.attempt.Namespace
-	if a.State != attempts.Running || a.Keeper() != c {
+	if a.State != attempts.Running || a.StatefulProcess() != c {
 		c.namespace = nil // the namespace does not get the changes
 	}
 	a.Encoded(c, changes)
@@ -129,11 +132,11 @@ func (c *child) passOnEncoded(changes attempts.ItemDelta) {
 
 // isAbandoned reports whether an idle child keeps changes that no task will ask for.
 func (c *child) isAbandoned() bool {
-	isIdleKeeper := c.keeps && !c.busy
-	return isIdleKeeper && (c.namespace == nil || !c.namespace.IsKeptBy(c))
+	isIdleStatefulProcess := c.keeps && !c.busy
+	return isIdleStatefulProcess && (c.namespace == nil || !c.namespace.IsKeptBy(c))
 }
 
-// retireAbandoned ends the keepers of dropped drafts. The caller must hold the lock.
+// retireAbandoned ends the processes of dropped drafts. The caller must hold the lock.
 func (e *cellExecutor) retireAbandoned() {
 	for _, c := range slices.Clone(e.children) {
 		if c.isAbandoned() {
@@ -161,10 +164,10 @@ func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
 	case res.shortage != nil && a.InStoreInterval():
 		return res.shortage
 	case cr.request.kind == encodeDraft:
-		return runner.DraftLost(runner.KeeperFailed + f.Text())
-	case cr.inKeeper && f.Kind == outcome.Memory:
-		return runner.DraftLost(runner.KeeperOutgrown)
-	case cr.inKeeper && f.Kind == outcome.Internal:
+		return runner.DraftLost(runner.StatefulProcessFailed + f.Text())
+	case cr.inStatefulProcess && f.Kind == outcome.Memory:
+		return runner.DraftLost(runner.StatefulProcessOutgrown)
+	case cr.inStatefulProcess && f.Kind == outcome.Internal:
 		return runner.DraftLost(f.Text())
 	}
 	return nil

@@ -12,7 +12,8 @@ import (
 	"farm/internal/worker/internal/drafttest"
 )
 
-// loggingCells is a drafttest.Worker. The variable Pad makes its namespace worth a keeper.
+// loggingCells is a drafttest.Worker. The variable Pad makes its namespace worth a stateful
+// process.
 type loggingCells struct {
 	*leader
 	engine, last string
@@ -53,7 +54,7 @@ func (l *leader) eachChild(f func(*child)) {
 	}
 }
 
-func (l *leader) countKeepers() (n int) {
+func (l *leader) countStatefulProcesses() (n int) {
 	l.eachChild(func(c *child) {
 		if c.keeps {
 			n++
@@ -118,7 +119,7 @@ func TestMoreDraftsThanChildren(t *testing.T) {
 			}
 		}
 	}
-	if n := s.countKeepers(); n != 2 {
+	if n := s.countStatefulProcesses(); n != 2 {
 		t.Errorf("%d children keep a draft, want 2", n)
 	}
 	for _, name := range names {
@@ -126,12 +127,12 @@ func TestMoreDraftsThanChildren(t *testing.T) {
 			t.Errorf("the store is %v", c)
 		}
 	}
-	if n := s.countKeepers(); n != 0 {
+	if n := s.countStatefulProcesses(); n != 0 {
 		t.Errorf("%d children keep a draft after the store", n)
 	}
 }
 
-func TestOutgrownKeeperEncodes(t *testing.T) {
+func TestOutgrownStatefulProcessEncodes(t *testing.T) {
 	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
@@ -142,12 +143,12 @@ func TestOutgrownKeeperEncodes(t *testing.T) {
 			t.Fatalf("round %d has the report %v", round, c)
 		}
 	}
-	if s.countKeepers() > 0 {
+	if s.countStatefulProcesses() > 0 {
 		t.Error("the memory limit of the child still follows the small stored size")
 	}
 }
 
-func TestKeeperWithoutMemoryIsALoss(t *testing.T) {
+func TestStatefulProcessWithoutMemoryIsALoss(t *testing.T) {
 	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
 	}
@@ -163,7 +164,7 @@ func TestForgottenDraftEndsItsChild(t *testing.T) {
 	s := startStoreInterval(t, func(*Setup) {})
 	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
 	s.run("a", "list[0]++")
-	if s.countKeepers() != 1 {
+	if s.countStatefulProcesses() != 1 {
 		t.Fatal("no child keeps the draft")
 	}
 	s.send(&api.Instruction{Do: &api.Instruction_Forget{Forget: "a"}})
@@ -196,8 +197,8 @@ func TestRequestLeavesDraftsInTheirChildren(t *testing.T) {
 	s.memory = 1 << 30
 	s.run("a", "list[0]++")
 	s.eachChild(func(c *child) { c.supplement = 1 << 20 }) // as with larger variables
-	if c := s.run("a", "list[0]++"); c.Ending != api.Ending_SUCCESS || s.countKeepers() != 1 {
-		t.Errorf("%d children keep a draft after the report %v", s.countKeepers(), c)
+	if c := s.run("a", "list[0]++"); c.Ending != api.Ending_SUCCESS || s.countStatefulProcesses() != 1 {
+		t.Errorf("%d children keep a draft after the report %v", s.countStatefulProcesses(), c)
 	}
 }
 
@@ -210,7 +211,7 @@ func TestLargeDraftsGetFurtherChildren(t *testing.T) {
 		s.create(name, fmt.Sprintf("list := make([]byte, %d)", attempts.LargeDraftBytes))
 		s.run(name, "list[0]++")
 	}
-	if n := s.countKeepers(); n != 2 {
+	if n := s.countStatefulProcesses(); n != 2 {
 		t.Errorf("%d children keep a draft, want 2", n)
 	}
 	s.send(&api.Instruction{Do: &api.Instruction_Forget{Forget: "a"}})
@@ -218,7 +219,7 @@ func TestLargeDraftsGetFurtherChildren(t *testing.T) {
 	s.awaitStats("the end of the further children", func(st Stats) bool { return st.Children == 1 })
 }
 
-func TestKeeperNoticesGrowthBetweenCells(t *testing.T) {
+func TestStatefulProcessNoticesGrowthBetweenCells(t *testing.T) {
 	s := startStoreInterval(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
 	s.create("a", `import "bytes"; list := [][]byte{bytes.Repeat([]byte{1}, 1<<20)}`)
 	for round := 1; round <= 5; round++ {
@@ -231,7 +232,7 @@ func TestKeeperNoticesGrowthBetweenCells(t *testing.T) {
 	}
 }
 
-// The keeper must not count the arrays of earlier rounds, and must store the last one.
+// The stateful process must not count the arrays of earlier rounds, and must store the last one.
 func TestReplacedArrayIsNoGrowth(t *testing.T) {
 	s := startStoreInterval(t, func(c *Setup) { c.Memory, c.Parts = 64<<20, newMemoryParts() })
 	s.create("a", `import "bytes"; list := make([]byte, 22<<20)`)

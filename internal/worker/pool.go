@@ -198,7 +198,7 @@ func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usa
 	stored := cr.request.stored + int64(res.response.changedBytes()) // the namespace is no larger before or after the attempt
 	res.supplement = subprocess.Supplement(res.response.held, e.maxSupplement(stored))
 	res.bloated = c.isBloated(cr.request.allotment, res.response.held, stored)
-	if res.exceeded || (res.bloated && !res.response.keeps) { // a keeper first encodes, see recordKeeping
+	if res.exceeded || (res.bloated && !res.response.keeps) { // a stateful process first encodes, see recordKeeping
 		res.response.retireChild = true
 		p.kill() // its memory must be free before the next attempt books it
 	}

@@ -53,7 +53,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	}
 	e.release(c, res)
 	// The attempt must not fail because the child had died while it was idle, or must encode first.
-	hasNotRun := res.unsent || (cr.inKeeper && res.asksToEncode())
+	hasNotRun := res.unsent || (cr.inStatefulProcess && res.asksToEncode())
 	switch {
 	case hasEncoded:
 		c.passOnEncoded(report.Changes)
@@ -263,10 +263,10 @@ type childRequest struct {
 	timeout time.Duration
 	wanted  context.Context // nil unless the attempt has feeds; it ends with an interruption
 
-	held, supplement int64           // of the child, for the namespace that it keeps
-	inKeeper         bool            // the child has changes of earlier attempts that the items lack
-	hasStored        bool            // the child has entered gcpace.Storing
-	widest           subprocess.Size // the greatest limit of the child during the request
+	held, supplement  int64           // of the child, for the namespace that it keeps
+	inStatefulProcess bool            // the child has changes of earlier attempts that the items lack
+	hasStored         bool            // the child has entered gcpace.Storing
+	widest            subprocess.Size // the greatest limit of the child during the request
 
 	cpuBefore      time.Duration                  // processor time of the child before the attempt
 	namespaceBytes int64                          // size of the namespace's items before the attempt

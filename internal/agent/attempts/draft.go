@@ -25,16 +25,16 @@ type Process any
 // draft describes the changes of a namespace in a store interval. It exists from the first success
 // on. While it exists, the items can differ from every committed version.
 type draft struct {
-	storeInterval uint64
-	tasks         uint64          // that have succeeded in it
-	changed       map[string]bool // keys that it has put or deleted; true if the committed version has the key
-	keeper        Process         // has changes that the items lack; can be nil
-	hasRun        bool            // it has had another attempt than the one that opens a fast-path run
-	encodes       bool            // a keeper had to encode early, so no process keeps changes again
-	storing       bool            // its keeper has encoded for the store, which is yet to be reported
-	stored        bool            // its changes are reported; only a later task shows that they are committed
-	lost          string          // the reason why it cannot continue, or empty
-	used          time.Time       // end of its last attempt
+	storeInterval   uint64
+	tasks           uint64          // that have succeeded in it
+	changed         map[string]bool // keys that it has put or deleted; true if the committed version has the key
+	statefulProcess Process         // has changes that the items lack; can be nil
+	hasRun          bool            // it has had another attempt than the one that opens a fast-path run
+	encodes         bool            // a stateful process had to encode early, so no process keeps changes again
+	storing         bool            // its stateful process has encoded for the store, which is yet to be reported
+	stored          bool            // its changes are reported; only a later task shows that they are committed
+	lost            string          // the reason why it cannot continue, or empty
+	used            time.Time       // end of its last attempt
 }
 
 // DraftRef refers to a draft even after its end. The zero value refers to none.
@@ -68,7 +68,7 @@ func storeIntervalPlaceOf(in *api.Assign) storeIntervalPlace {
 func (a *Attempt) InStoreInterval() bool { return a.storeInterval != 0 }
 
 // Stores reports whether the attempt runs no code, and reports the changes of its draft. An
-// executor gets it only if the draft has a keeper, and then ends it with Tracker.Encoded.
+// executor gets it only if the draft has a stateful process, and then ends it with Tracker.Encoded.
 func (a *Attempt) Stores() bool { return a.stores }
 
 // MustCheckCode reports whether an executor must set NeedsStores before it runs the attempt. Only
@@ -98,12 +98,13 @@ func (a *Attempt) isUndraftable(ending api.Ending) bool {
 	return a.NeedsStores || (needsCheckpoint && a.Assign.GetStep().GetFallsBack())
 }
 
-// Keeper returns the only process in which the attempt can run, or nil if the items are complete.
-func (a *Attempt) Keeper() Process {
+// StatefulProcess returns the only process in which the attempt can run, or nil if the items are
+// complete.
+func (a *Attempt) StatefulProcess() Process {
 	if !a.InStoreInterval() || a.Namespace.draft == nil {
 		return nil
 	}
-	return a.Namespace.draft.keeper
+	return a.Namespace.draft.statefulProcess
 }
 
 // MayKeep reports whether the process of the attempt can keep its changes without encoding them.
@@ -116,7 +117,7 @@ func (a *Attempt) MayKeep() bool {
 
 // IsKeptBy reports whether a later task can still need the changes that a process keeps.
 func (ns *CachedNamespace) IsKeptBy(p Process) bool {
-	return ns.hasOpenDraft() && ns.draft.keeper == p
+	return ns.hasOpenDraft() && ns.draft.statefulProcess == p
 }
 
 // hasOpenDraft reports whether the store interval of a loop would be lost with the namespace.
@@ -134,7 +135,7 @@ func (ns *CachedNamespace) hasUnreportedRounds() bool {
 // loseDraft records why the draft of a namespace cannot continue, if there is a draft.
 func (ns *CachedNamespace) loseDraft(cause string) {
 	if d := ns.draft; d != nil && d.lost == "" {
-		d.lost, d.keeper, d.stored = cause, nil, false
+		d.lost, d.statefulProcess, d.stored = cause, nil, false
 	}
 }
 
@@ -188,7 +189,7 @@ func (t *Tracker) admit(a *Attempt) bool {
 		t.openFastPath(a)
 	case !a.stores:
 		return true
-	case a.Keeper() != nil:
+	case a.StatefulProcess() != nil:
 		return t.mayEncode(a)
 	default:
 		t.endUnrun(a, a.reportWithoutCode())
@@ -216,10 +217,10 @@ func (t *Tracker) whyLost(a *Attempt) string {
 // finishInDraft is the part of Finish for an attempt in a store interval. It moves the changes from
 // the report into the draft, or from the draft into the report of a store.
 func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
-	ns, keeper := a.Namespace, a.Keeper()
+	ns, process := a.Namespace, a.StatefulProcess()
 	switch {
 	case a.State != Running:
-		if keeper != nil {
+		if process != nil {
 			ns.loseDraft("an attempt was interrupted in the process with the rounds since the last store")
 		}
 		return
@@ -229,7 +230,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 		return
 	}
 	cause := t.whyLost(a)
-	if keeper != nil && keeper != r.Process {
+	if process != nil && process != r.Process {
 		cause = "the task has not run in the process with the rounds since the last store"
 	}
 	if cause != "" {
@@ -246,14 +247,14 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	if !a.OnFastPath {
 		d.tasks++
 	}
-	d.keeper, d.used = nil, t.now
+	d.statefulProcess, d.used = nil, t.now
 	d.hasRun = d.hasRun || a.opens == 0
 	removes := r.Removes && a.reports == 0 // a reporting task only repeats what its calls have done
 	if r.Kept && !removes {
-		d.keeper = r.Process
-		ns.memory.record(r, keeper == nil)
+		d.statefulProcess = r.Process
+		ns.memory.record(r, process == nil)
 	} else if !a.stores {
-		ns.memory = keeperMemory{}
+		ns.memory = statefulProcessMemory{}
 	}
 	t.addToDraft(ns, r.takeChanges())
 	if removes {
@@ -270,11 +271,12 @@ func (a *Attempt) spoilsDraft(r *Report) bool {
 	return r.Ending != api.Ending_SUCCESS || (r.Removes && !a.mayRemove)
 }
 
-// Encoded adds the changes that the keeper of a running attempt has encoded to the draft. The attempt
-// has run no code. It waits again, and can then run in any process. See ItemDelta.SplitLarge.
-func (t *Tracker) Encoded(a *Attempt, keeper Process, changes ItemDelta, now time.Time) {
-	if d := a.Namespace.draft; d != nil && d.keeper == keeper {
-		d.keeper, d.encodes, d.storing = nil, true, a.stores
+// Encoded adds the changes that the process of a running attempt has encoded to the draft. The
+// attempt has run no code. It waits again, and can then run in any process. See
+// ItemDelta.SplitLarge.
+func (t *Tracker) Encoded(a *Attempt, process Process, changes ItemDelta, now time.Time) {
+	if d := a.Namespace.draft; d != nil && d.statefulProcess == process {
+		d.statefulProcess, d.encodes, d.storing = nil, true, a.stores
 		a.Namespace.memory.encoded = a.Namespace.memory.held
 		t.addToDraft(a.Namespace, changes)
 	}

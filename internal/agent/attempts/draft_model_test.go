@@ -30,14 +30,14 @@ type modelLeader struct {
 // draftModel connects a tracker to a leader, and to an executor whose processes can die.
 type draftModel struct {
 	modelLeader
-	t        *testing.T
-	rnd      *rand.Rand
-	tracker  *Tracker
-	toLeader []func()
-	running  *Attempt
-	keeper   *modelProcess // the last process that has kept changes
-	serial   uint64
-	counts   map[string]int
+	t               *testing.T
+	rnd             *rand.Rand
+	tracker         *Tracker
+	toLeader        []func()
+	running         *Attempt
+	statefulProcess *modelProcess // the last process that has kept changes
+	serial          uint64
+	counts          map[string]int
 }
 
 type modelProcess struct {
@@ -218,20 +218,20 @@ func (m *draftModel) work() {
 	}
 	m.running = nil
 	if a.State != Running {
-		if m.keeper != nil && a.Keeper() != nil {
-			m.keeper.log += "discarded "
+		if m.statefulProcess != nil && a.StatefulProcess() != nil {
+			m.statefulProcess.log += "discarded "
 		}
 		m.tracker.Finish(a, Report{}, time.Time{})
 		return
 	}
-	p, _ := a.Keeper().(*modelProcess)
+	p, _ := a.StatefulProcess().(*modelProcess)
 	isLive := p != nil && !p.dead
 	switch {
 	case isLive && (a.Stores() || m.rnd.IntN(12) == 0):
 		m.counts["encodings"]++
 		m.tracker.Encoded(a, p, ItemDelta{Put: map[string][]byte{logKey: []byte(p.log)}}, time.Time{})
 		return
-	case !isLive: // a careless executor, which the tracker must catch if the keeper has died
+	case !isLive: // a careless executor, which the tracker must catch if the stateful process has died
 		p = &modelProcess{log: string(a.Namespace.Items[logKey])}
 	}
 	m.tracker.Finish(a, m.runIn(a, p), time.Time{})
@@ -246,7 +246,7 @@ func (m *draftModel) runIn(a *Attempt, p *modelProcess) Report {
 	case m.rnd.IntN(40) == 0:
 		c.Ending = api.Ending_PERMANENT
 	case a.MayKeep() && m.rnd.IntN(4) > 0:
-		r.Kept, m.keeper = true, p
+		r.Kept, m.statefulProcess = true, p
 	default:
 		r.SetChanges(ItemDelta{Put: map[string][]byte{logKey: []byte(p.log)}}, 0)
 	}
@@ -264,8 +264,8 @@ func (m *draftModel) disturb() {
 	case 2:
 		m.revokeFrom(m.rnd.IntN(len(m.assigned) + 1))
 	case 3:
-		if m.keeper != nil {
-			m.keeper.dead = true
+		if m.statefulProcess != nil {
+			m.statefulProcess.dead = true
 		}
 	default:
 		m.reconnect()

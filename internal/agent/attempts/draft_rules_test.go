@@ -244,7 +244,7 @@ func TestOrdinaryTaskNeverRunsOnAnOpenDraft(t *testing.T) {
 	})
 }
 
-func TestTaskRunsOnlyInTheKeeper(t *testing.T) {
+func TestTaskRunsOnlyInTheStatefulProcess(t *testing.T) {
 	s := newKeptDraft()
 	s.runKept("keeper")
 	if c := s.out.last; c.Ending != api.Ending_SUCCESS || c.Draft != 1 {
@@ -263,11 +263,11 @@ func TestTaskRunsOnlyInTheKeeper(t *testing.T) {
 	}
 }
 
-func TestKeeperEncodesItsChangesForTheStore(t *testing.T) {
+func TestStatefulProcessEncodesItsChangesForTheStore(t *testing.T) {
 	s := newKeptDraft()
 	s.assign(true)
 	a := s.wantRun(t, "committed", 1)
-	if !a.Stores() || a.Keeper() != "keeper" || a.MayKeep() {
+	if !a.Stores() || a.StatefulProcess() != "keeper" || a.MayKeep() {
 		t.Fatalf("the attempt is %+v", a)
 	}
 	s.Start(a, noExecution{}, time.Time{})
@@ -281,16 +281,16 @@ func TestKeeperEncodesItsChangesForTheStore(t *testing.T) {
 func TestNoProcessKeepsChangesAfterAnEarlyEncoding(t *testing.T) {
 	s := newKeptDraft()
 	s.Encoded(s.start(), "keeper", setTo("kept"), time.Time{})
-	if a := s.wantRun(t, "kept", 1); a.Keeper() != nil || a.MayKeep() {
-		t.Errorf("the attempt has the keeper %v, and may keep changes: %t", a.Keeper(), a.MayKeep())
+	if a := s.wantRun(t, "kept", 1); a.StatefulProcess() != nil || a.MayKeep() {
+		t.Errorf("the attempt has the keeper %v, and may keep changes: %t", a.StatefulProcess(), a.MayKeep())
 	}
 }
 
 func TestChangesOfAnotherProcessDoNotEnterTheDraft(t *testing.T) {
 	s := newKeptDraft()
 	s.Encoded(s.start(), "another process", setTo("foreign"), time.Time{})
-	if a := s.wantRun(t, "committed", 1); a.Keeper() != "keeper" {
-		t.Errorf("the attempt has the keeper %v", a.Keeper())
+	if a := s.wantRun(t, "committed", 1); a.StatefulProcess() != "keeper" {
+		t.Errorf("the attempt has the keeper %v", a.StatefulProcess())
 	}
 }
 
@@ -304,7 +304,7 @@ func TestAttemptThatIsStoppedDuringAnEncodingGoesBack(t *testing.T) {
 }
 
 // An executor ends the processes that keep no draft.
-func TestKeeperIsNeededOnlyWhileItsDraftIsOpen(t *testing.T) {
+func TestStatefulProcessIsNeededOnlyWhileItsDraftIsOpen(t *testing.T) {
 	s := newKeptDraft()
 	ns := s.namespaces["n"]
 	if !ns.IsKeptBy("keeper") || ns.IsKeptBy("another process") {

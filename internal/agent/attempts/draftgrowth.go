@@ -1,51 +1,54 @@
 package attempts
 
-// A keeper encodes nothing until the store, so only its memory shows that its variables grow. But a
-// process cannot tell growth from garbage without a collection, and that takes time. So the tracker
-// assumes the worst: all memory that a keeper has not measured could be new variables. If these would
-// not fit, each keeper collects its garbage after its next task, and measures itself exactly.
+// A stateful process encodes nothing until the store, so only its memory shows that its variables
+// grow. But a process cannot tell growth from garbage without a collection, and that takes time. So
+// the tracker assumes the worst: all memory that a process has not measured could be new variables.
+// If these would not fit, each process collects its garbage after its next task, and measures
+// itself exactly.
 //
-// For example, a worker with 1,000 MiB permits 450 MiB of variables, and a loop has 400 MiB. Its keepers
-// collect once they have 50 MiB more than they have measured. Garbage then goes back to the system.
-// Real growth shows in Report.Held, and nameShortage makes the loop store.
+// For example, a worker with 1,000 MiB permits 450 MiB of variables, and a loop has 400 MiB. Its
+// stateful processes collect once they have 50 MiB more than they have measured. Garbage then goes
+// back to the system. Real growth shows in Report.Held, and nameShortage makes the loop store.
 
 // runtimeBytes is about the part of Report.Held that the Go runtime and the engine use for themselves.
 const runtimeBytes = 2 << 20
 
-// keeperMemory is the memory of the last keeper of a namespace, in bytes.
-type keeperMemory struct {
+// statefulProcessMemory is the memory of the last process of a namespace, in bytes.
+type statefulProcessMemory struct {
 	held     int64 // as in Report
 	resident int64 // as in Report
 	fresh    int64 // as in Report
 	encoded  int64 // held at the last time when the items had all variables
 }
 
-// MustCollect reports whether the keeper of an attempt must collect its garbage after the task. The
-// first task of a draft always does, because growth counts from its measurement.
+// MustCollect reports whether the process of an attempt must collect its garbage after the task.
+// The first task of a draft always does, because growth counts from its measurement.
 func (t *Tracker) MustCollect(a *Attempt) bool {
 	d := &t.drafts
 	mayExceed := d.open+d.unmeasured > t.variableLimit() || t.peakOf(d.open, d.mostChanging)+2*d.unmeasured > t.Limits.Plan()
-	return a.Keeper() == nil || (t.Limits.Offered > 0 && mayExceed)
+	return a.StatefulProcess() == nil || (t.Limits.Offered > 0 && mayExceed)
 }
 
 // record follows the report of a task whose process has kept its changes.
-func (m *keeperMemory) record(r *Report, isNewKeeper bool) {
+func (m *statefulProcessMemory) record(r *Report, isNewStatefulProcess bool) {
 	m.held, m.resident, m.fresh = r.Held, r.Resident, max(r.Fresh, m.fresh)
-	if isNewKeeper {
+	if isNewStatefulProcess {
 		m.encoded = r.Held
 	}
 }
 
-// variableBytes estimates the size of the variables from the memory of their keeper. The keeper holds
-// two copies of the variables that it has already encoded, so half of that memory counts. That half can
-// exceed the size of the items, because maps take much more memory than their encoding. Memory that was
-// added since the last encoding counts in full, because it has no second copy before the store.
+// variableBytes estimates the size of the variables from the memory of their stateful process. The
+// process holds two copies of the variables that it has already encoded, so half of that memory
+// counts. That half can exceed the size of the items, because maps take much more memory than their
+// encoding. Memory that was added since the last encoding counts in full, because it has no second
+// copy before the store.
 func (ns *CachedNamespace) variableBytes() int64 {
 	old, added := ns.splitHeld()
 	return max(ns.ItemBytes, old/2) + added
 }
 
-// splitHeld returns the memory that the keeper had when it last encoded its variables, and what it has gained since.
+// splitHeld returns the memory that the stateful process had when it last encoded its variables,
+// and what it has gained since.
 func (ns *CachedNamespace) splitHeld() (old, added int64) {
 	held := max(ns.memory.held-runtimeBytes, 0)
 	old = min(held, max(ns.memory.encoded-runtimeBytes, 2*ns.ItemBytes))
@@ -62,7 +65,7 @@ func (ns *CachedNamespace) changingBytes() int64 {
 	return min(ns.changedBytes, ns.ItemBytes) + added + added/2
 }
 
-// unmeasuredBytes returns the memory of the keeper that is either garbage or growth.
+// unmeasuredBytes returns the memory of the stateful process that is either garbage or growth.
 func (ns *CachedNamespace) unmeasuredBytes() int64 {
 	return max(ns.memory.resident-max(ns.memory.held, 2*ns.ItemBytes), 0)
 }

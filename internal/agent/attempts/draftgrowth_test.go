@@ -2,7 +2,8 @@ package attempts
 
 import "testing"
 
-// measure runs a task whose keeper has measured some bytes, and has further bytes that it has not measured.
+// measure runs a task whose stateful process has measured some bytes, and has further bytes that it
+// has not measured.
 func (m *memoryTest) measure(name string, held, unmeasured int64) Report {
 	m.t.Helper()
 	r := Report{Process: name, Kept: true, Held: held + runtimeBytes, Resident: held + runtimeBytes + unmeasured}
@@ -22,7 +23,7 @@ func TestNewVariablesCountWithTheirLaterEncoding(t *testing.T) {
 	}
 }
 
-func TestKeepersCollectOnlyIfUnmeasuredMemoryMayNotFit(t *testing.T) {
+func TestStatefulProcessesCollectOnlyIfUnmeasuredMemoryMayNotFit(t *testing.T) {
 	m := newMemoryTest(t)
 	want := func(name string, collects bool) {
 		t.Helper()
@@ -62,7 +63,7 @@ func TestLoopStoresForANamespaceThatWaits(t *testing.T) {
 	m.wantShortage(m.keep("a1", 40*mib), "another namespace waits for 60 MiB of its --memory")
 }
 
-func TestKeepersThatOutgrowAStatedMemoryAreLost(t *testing.T) {
+func TestStatefulProcessesThatOutgrowAStatedMemoryAreLost(t *testing.T) {
 	m := newMemoryTest(t)
 	m.Limits.IsStated = true
 	m.keep("a1", 10*mib)

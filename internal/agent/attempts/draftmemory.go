@@ -12,13 +12,13 @@ import (
 //   - A process has each variable twice, encoded and decoded. So the variables of all drafts get
 //     draftPercent of the memory that the worker offers, less what other tasks really use of their
 //     requests. A request that is only booked takes nothing away.
-//   - A draft without a keeper is in the items, and so in the worker's own process. These pinned
-//     bytes get DraftLimits.Own, and can borrow more (draftloan.go).
+//   - A draft without a stateful process is in the items, and so in the worker's own process. These
+//     pinned bytes get DraftLimits.Own, and can borrow more (draftloan.go).
 //
-// The worker needs no third copy of a keeper's variables. If the cache is full, it sheds the chunks
-// that the farm has too, and fetches them again for a patch. A store passes through it in portions.
-// For example, a node with 170 MiB of cache runs eight namespaces of 100 MiB. They stay in their
-// processes, and only one at a time is in the node while it is being stored.
+// The worker needs no third copy of a stateful process's variables. If the cache is full, it sheds
+// the chunks that the farm has too, and fetches them again for a patch. A store passes through it
+// in portions. For example, a node with 170 MiB of cache runs eight namespaces of 100 MiB. They
+// stay in their processes, and only one at a time is in the node while it is being stored.
 //
 // Beyond a limit, the loop stores (draftshortage.go). A draft is lost only as a last resort, see relieve.
 
@@ -26,14 +26,15 @@ const (
 	// draftPercent leaves a tenth of the offer for garbage and for the processes themselves.
 	draftPercent = 45
 	// LargeDraftBytes is the size from which a namespace takes more memory than its process does.
-	// Executors have further places for the keepers of such drafts.
+	// Executors have further places for the processes of such drafts.
 	LargeDraftBytes = 4 << 20
 	// ReserveBytes is the most memory that a worker takes for its namespaces beyond its --memory. The account
 	// uses half of it. The rest is for the worker's own process, its unused children, and the growth of a
 	// process between two measurements.
 	ReserveBytes = 128 << 20
-	// keeperBytes is the garbage that the keeper of a small namespace has before Go collects it.
-	keeperBytes = 2 << 20
+	// statefulProcessBytes is the garbage that the process of a small namespace has before Go
+	// collects it.
+	statefulProcessBytes = 2 << 20
 )
 
 // DraftLimits has the memory for drafts, in bytes. A zero means no limit.
@@ -58,7 +59,7 @@ func (l *DraftLimits) Ceiling() int64 { return l.Offered + ReserveBytes/2 }
 // BookedUse is the memory that running attempts really use of their requests, in bytes.
 type BookedUse struct {
 	Foreign int64 // attempts that belong to no loop with store intervals
-	Rounds  int64 // attempts in keepers, beyond their variables
+	Rounds  int64 // attempts in stateful processes, beyond their variables
 }
 
 // Add counts a running attempt that has booked some memory, and whose process is so large. It
@@ -68,7 +69,7 @@ func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
 	switch {
 	case !a.mayRepeat:
 		u.Foreign += min(resident, booked)
-	case a.Keeper() != nil && !a.stores:
+	case a.StatefulProcess() != nil && !a.stores:
 		u.Rounds += min(max(resident-a.Namespace.memory.held, 0), booked)
 	}
 }
@@ -78,8 +79,8 @@ type draftBytes struct {
 	all        int64 // variables, also between two store intervals
 	open       int64 // the part in open drafts
 	pinned     int64 // items of open drafts that only this worker has
-	unmeasured int64 // further memory of their keepers, see draftgrowth.go
-	held       int64 // measured memory of their keepers
+	unmeasured int64 // further memory of their stateful processes, see draftgrowth.go
+	held       int64 // measured memory of their stateful processes
 	overhead   int64 // memory that these would have without variables
 }
 
@@ -146,7 +147,7 @@ func (ns *CachedNamespace) inStoreIntervals() bool { return ns.member != nil }
 func (d *draftMemory) removeMember(ns *CachedNamespace) {
 	if ns.inStoreIntervals() {
 		d.members.Remove(ns.member)
-		ns.member, ns.memory = nil, keeperMemory{}
+		ns.member, ns.memory = nil, statefulProcessMemory{}
 	}
 }
 
@@ -169,8 +170,8 @@ func (ns *CachedNamespace) measureDraft() (b draftBytes) {
 	if isOpen && !ns.draft.storing {
 		b.pinned = pinned
 	}
-	if isOpen && ns.draft.keeper != nil {
-		b.held, b.overhead = ns.memory.held, ns.memory.fresh+keeperBytes
+	if isOpen && ns.draft.statefulProcess != nil {
+		b.held, b.overhead = ns.memory.held, ns.memory.fresh+statefulProcessBytes
 	}
 	return b
 }
@@ -192,7 +193,7 @@ func (t *Tracker) variableLimit() int64 {
 
 // peakOf estimates the memory of drafts with so many bytes of variables, while a store encodes the given part of them.
 func (t *Tracker) peakOf(variables, changing int64) int64 {
-	copies := int64(2) // in the keeper and in the worker
+	copies := int64(2) // in the stateful process and in the worker
 	if t.Limits.isApart {
 		copies = 1
 	}
@@ -200,9 +201,9 @@ func (t *Tracker) peakOf(variables, changing int64) int64 {
 	return 2*(variables-pinned) + pinned + t.drafts.overhead + copies*changing
 }
 
-// HasRoomForKeeper reports whether a further small draft can have a process of its own. The processes
-// leave a third of their memory free, so that the variables can grow.
-func (t *Tracker) HasRoomForKeeper() bool {
+// HasRoomForStatefulProcess reports whether a further small draft can have a process of its own.
+// The processes leave a third of their memory free, so that the variables can grow.
+func (t *Tracker) HasRoomForStatefulProcess() bool {
 	d := &t.drafts
 	return t.Limits.Offered == 0 || t.peakOf(d.all, d.mostChanging)+d.overhead/2 < t.Limits.Offered
 }
@@ -251,8 +252,8 @@ func (t *Tracker) refuseIfFull(a *Attempt) {
 }
 
 // relieve gives up the store interval with the largest draft if the worker cannot wait for a store:
-// another task uses the memory that it was promised, the keepers have outgrown the account within
-// one round, or the worker's own process could run out of memory.
+// another task uses the memory that it was promised, the stateful processes have outgrown the
+// account within one round, or the worker's own process could run out of memory.
 func (t *Tracker) relieve() {
 	maxPinned, _ := t.Limits.pinnedLimit()
 	switch d := &t.drafts; {

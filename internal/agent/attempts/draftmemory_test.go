@@ -88,7 +88,8 @@ func (m *memoryTest) pin(name string, bytes int) *api.Complete {
 	return m.end(m.next(name, false), Report{}, variableOf(bytes))
 }
 
-// encode lets the keeper of a store encode a variable, and returns the store, which awaits its answer.
+// encode lets the process of a store encode a variable, and returns the store, which awaits its
+// answer.
 func (m *memoryTest) encode(a *Attempt, bytes int) *Attempt {
 	changes := variableOf(bytes)
 	changes.SplitLarge()

@@ -6,8 +6,8 @@ import "slices"
 // ones take turns, because a worker that lacks memory after the code has run must give up the result.
 // A namespace that must wait leaves the slot queue, and returns to it when one of the others has ended.
 
-// mayEncode reports whether a keeper can begin to encode its draft for a store. All running stores must
-// fit into the cache together.
+// mayEncode reports whether a stateful process can begin to encode its draft for a store. All
+// running stores must fit into the cache together.
 //
 // A store waits only while another store is under way. It never waits just for tasks of ordinary
 // rounds, because these can take longer than a drain.

@@ -128,13 +128,13 @@ func (t *Tracker) openFastPath(a *Attempt) {
 // reportWithoutCode returns the success of an attempt that leaves its draft as it is.
 func (a *Attempt) reportWithoutCode() Report {
 	r := Report{Complete: &api.Complete{Ending: api.Ending_SUCCESS, Outcome: &api.Outcome{}}}
-	a.keepKeeper(&r)
+	a.keepStatefulProcess(&r)
 	return r
 }
 
-// keepKeeper completes the report of an attempt that has needed no process.
-func (a *Attempt) keepKeeper(r *Report) {
-	r.Process, r.Kept = a.Keeper(), a.Keeper() != nil
+// keepStatefulProcess completes the report of an attempt that has needed no process.
+func (a *Attempt) keepStatefulProcess(r *Report) {
+	r.Process, r.Kept = a.StatefulProcess(), a.StatefulProcess() != nil
 	r.Held, r.Resident = a.Namespace.memory.held, a.Namespace.memory.resident
 }
 

@@ -121,21 +121,21 @@ type modelFarm struct {
 	reason endReason
 	at     superstep.Place
 
-	running map[*Attempt]*fastPathWorker
-	started []*Attempt
-	keepers map[int]*modelKeeper
-	ids     map[string]bool
-	votes   map[*fastPathWorker]uint64 // as last answered
-	want    modelResult
-	got     modelResult
+	running           map[*Attempt]*fastPathWorker
+	started           []*Attempt
+	statefulProcesses map[int]*modelStatefulProcess
+	ids               map[string]bool
+	votes             map[*fastPathWorker]uint64 // as last answered
+	want              modelResult
+	got               modelResult
 }
 
-// modelKeeper is a process with the state of a member.
-type modelKeeper struct{ state uint64 }
+// modelStatefulProcess is a process with the state of a member.
+type modelStatefulProcess struct{ state uint64 }
 
 func newModelFarm(t *testing.T, seed uint64, size int) *modelFarm {
 	f := &modelFarm{t: t, random: rand.New(rand.NewPCG(seed, 1)), seed: seed, got: newModelResult(size),
-		running: map[*Attempt]*fastPathWorker{}, keepers: map[int]*modelKeeper{}, ids: map[string]bool{}}
+		running: map[*Attempt]*fastPathWorker{}, statefulProcesses: map[int]*modelStatefulProcess{}, ids: map[string]bool{}}
 	byNumber := map[int]*fastPathWorker{}
 	for position := range size {
 		n := f.random.IntN(1 + int(seed%4))
@@ -177,19 +177,19 @@ func encodedState(state uint64) ItemDelta { return setTo(fmt.Sprint(state)) }
 func (f *modelFarm) execute(w *fastPathWorker, a *Attempt) {
 	place, state := a.Place(), f.seed
 	_, _ = fmt.Sscan(string(a.Namespace.Items["v/a"]), &state) // the first call finds no item
-	keeper := f.keepers[place.Position]
-	if a.Keeper() != nil {
-		state = keeper.state
+	process := f.statefulProcesses[place.Position]
+	if a.StatefulProcess() != nil {
+		state = process.state
 		if a.Stores() || f.random.IntN(30) == 0 {
 			a.FurtherBegun = len(a.Further)
-			w.Encoded(a, keeper, encodedState(state), time.Time{})
+			w.Encoded(a, process, encodedState(state), time.Time{})
 			return
 		}
 	} else {
-		keeper = &modelKeeper{}
+		process = &modelStatefulProcess{}
 	}
 	r := successOf(a)
-	r.Outcome, r.Process = &api.Outcome{}, keeper
+	r.Outcome, r.Process = &api.Outcome{}, process
 	a.FurtherBegun += f.random.IntN(len(a.Further) + 1)
 	arguments := [][]byte{nil}
 	if a.Work.IsMessage {
@@ -216,8 +216,8 @@ func (f *modelFarm) execute(w *fastPathWorker, a *Attempt) {
 	switch {
 	case isSpecial && f.reason == byFailure:
 		r.Ending, r.Outcome.Error = api.Ending_FAILURE, &api.TaskError{Message: "no"}
-	case a.MayKeep() && (a.Keeper() != nil || f.random.IntN(2) == 0):
-		keeper.state, f.keepers[place.Position], r.Kept = state, keeper, true
+	case a.MayKeep() && (a.StatefulProcess() != nil || f.random.IntN(2) == 0):
+		process.state, f.statefulProcesses[place.Position], r.Kept = state, process, true
 	default:
 		r.SetChanges(encodedState(state), 0)
 	}

@@ -135,7 +135,7 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 	}
 	if !m.failed {
 		r.Submits, r.VotesToStop = m.sent, m.voted
-		a.keepKeeper(&r)
+		a.keepStatefulProcess(&r)
 	}
 	a.sign(&r)
 	return r

@@ -43,7 +43,7 @@ type CachedNamespace struct {
 
 	// See draftmemory.go.
 	member       *list.Element // in draftMemory.members, or nil
-	memory       keeperMemory
+	memory       statefulProcessMemory
 	changedBytes int64      // the most that one task or store of a loop has changed
 	countedDraft draftBytes // as counted in Tracker.drafts
 

@@ -13,12 +13,13 @@ import (
 )
 
 // In a store interval of a loop, a process can skip the search for changes after a call. It is then
-// the keeper of its namespace's draft: its fields differ from receiver.held, although it would pass
-// findLacking. So process.keeps hides it from every search of the pool. Only an attempt for which
-// the tracker names this very process can take it, and that attempt can take no other process.
+// the process of its namespace's draft: its fields differ from receiver.held, although it would
+// pass findLacking. So process.keeps hides it from every search of the pool. Only an attempt for
+// which the tracker names this very process can take it, and that attempt can take no other
+// process.
 //
-// If the attempt stores, or needs another process, the keeper encodes its fields instead of running
-// it. The process is then an ordinary one again, and the attempt starts once more.
+// If the attempt stores, or needs another process, the stateful process encodes its fields instead
+// of running it. The process is then an ordinary one again, and the attempt starts once more.
 //
 // Each process that has run a call in a draft ends when that draft is dropped, even if it has encoded
 // its changes. Loading the stored fields would not take back its package-level variables: an index of
@@ -26,19 +27,19 @@ import (
 
 // draftCall is the part of a methodCall that concerns the draft.
 type draftCall struct {
-	hasKeeper bool // the items lack changes, so no other process may run the call
-	mayKeep   bool
-	collects  bool // see attempts.Tracker.MustCollect
-	encodes   bool // the keeper encodes, and runs no method
-	kept      bool // the method has succeeded, and the process has not encoded its changes
+	hasStatefulProcess bool // the items lack changes, so no other process may run the call
+	mayKeep            bool
+	collects           bool // see attempts.Tracker.MustCollect
+	encodes            bool // the stateful process encodes, and runs no method
+	kept               bool // the method has succeeded, and the process has not encoded its changes
 }
 
-// takeKeeper removes the keeper of the attempt's draft from the pool. It returns nil if that
-// process has ended. The caller must hold the lock.
-func (x *execution) takeKeeper() *process {
+// takeStatefulProcess removes the process of the attempt's draft from the pool. It returns nil if
+// that process has ended. The caller must hold the lock.
+func (x *execution) takeStatefulProcess() *process {
 	m := x.method
-	m.hasKeeper = true
-	p, _ := x.attempt.Keeper().(*process)
+	m.hasStatefulProcess = true
+	p, _ := x.attempt.StatefulProcess().(*process)
 	i := slices.Index(x.idle, p)
 	if i < 0 {
 		return nil
@@ -55,15 +56,16 @@ func (x *execution) planKeeping() {
 		x.dropIdle((*process).isAbandoned)
 	}
 	isPermitted := !x.method.encodes && x.attempt.MayKeep()
-	x.method.mayKeep = isPermitted && (x.method.hasKeeper || x.hasPlaceForKeeper())
+	x.method.mayKeep = isPermitted && (x.method.hasStatefulProcess || x.hasPlaceForStatefulProcess())
 	x.method.collects = x.method.mayKeep && x.Agent.MustCollect(x.attempt.Attempt)
 }
 
-// hasPlaceForKeeper reports whether the pool has room for a further keeper, because the end of a keeper
-// costs all rounds since the last store. The tracker limits their memory. The caller must hold the lock.
-func (x *execution) hasPlaceForKeeper() bool {
+// hasPlaceForStatefulProcess reports whether the pool has room for a further stateful process,
+// because the end of a process costs all rounds since the last store. The tracker limits their
+// memory. The caller must hold the lock.
+func (x *execution) hasPlaceForStatefulProcess() bool {
 	places := x.receivers
-	if x.attempt.Namespace.IsLargeDraft() || x.Agent.HasRoomForKeeper() {
+	if x.attempt.Namespace.IsLargeDraft() || x.Agent.HasRoomForStatefulProcess() {
 		places += x.contexts.places
 	}
 	for _, other := range x.idle {
@@ -100,8 +102,8 @@ func (x *execution) joinDraft(p *process, applied bool) bool {
 // planDraft sets the fields of a request that let the process keep or encode its changes.
 func (c *exchange) planDraft() error {
 	m, request := c.method, c.request.Method
-	if m.hasKeeper && !request.Current { // loading would overwrite a part of the draft
-		return &refusal{err: runner.DraftLost(runner.KeeperEnded)}
+	if m.hasStatefulProcess && !request.Current { // loading would overwrite a part of the draft
+		return &refusal{err: runner.DraftLost(runner.StatefulProcessEnded)}
 	}
 	m.kept = false
 	request.Encode = m.encodes
@@ -123,8 +125,8 @@ func (c *exchange) checkKeeping() error {
 	return nil
 }
 
-// encodeDraft lets the keeper encode its changes, and gives them to the tracker. It ends the
-// attempt unless it returns an error.
+// encodeDraft lets the stateful process encode its changes, and gives them to the tracker. It ends
+// the attempt unless it returns an error.
 func (x *execution) encodeDraft() error {
 	p, m := x.process, x.method
 	x.identity = p.identity
@@ -134,15 +136,15 @@ func (x *execution) encodeDraft() error {
 	f, err := x.useProcess()
 	switch {
 	case errors.Is(err, errStale) || p.killed:
-		return runner.DraftLost(runner.KeeperEnded)
+		return runner.DraftLost(runner.StatefulProcessEnded)
 	case headroom.IsRefusal(err):
 		return err
 	case err != nil:
-		return runner.DraftLost(runner.KeeperFailed + err.Error())
+		return runner.DraftLost(runner.StatefulProcessFailed + err.Error())
 	case f != nil:
-		return runner.DraftLost(runner.KeeperFailed + f.Text())
+		return runner.DraftLost(runner.StatefulProcessFailed + f.Text())
 	case !m.succeeded:
-		return runner.DraftLost(runner.KeeperFailed + x.results.Failed[0].Message)
+		return runner.DraftLost(runner.StatefulProcessFailed + x.results.Failed[0].Message)
 	}
 	changes := m.changes(p.receiver)
 	changes.SplitLarge()
@@ -170,8 +172,8 @@ func (x *execution) asLoss(f *outcome.Failure, err error) error {
 	case x.method == nil || f == nil || x.ctx.Err() != nil:
 	case x.process != nil && x.process.killed:
 		return cmp.Or(err, x.attempt.KilledInLoop(f))
-	case x.method.hasKeeper && f.Kind == outcome.Memory:
-		return runner.DraftLost(runner.KeeperOutgrown)
+	case x.method.hasStatefulProcess && f.Kind == outcome.Memory:
+		return runner.DraftLost(runner.StatefulProcessOutgrown)
 	}
 	return err
 }

@@ -54,7 +54,7 @@ func TestGeneratedStoreIntervalsOfMethods(t *testing.T) {
 	drafttest.Run(t, &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}, 1, 200)
 }
 
-func TestGeneratedStoreIntervalsWithoutKeepers(t *testing.T) {
+func TestGeneratedStoreIntervalsWithoutStatefulProcesses(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}
 	w.executor.SetPlaces(0, 0, 1<<30)
@@ -70,8 +70,9 @@ func TestStoreIntervalsOfAnEarlierProgram(t *testing.T) {
 	drafttest.Run(t, &loggingMethods{machine: m, remembers: true}, 1, 100)
 }
 
-// The pool has one place for a keeper, and room for fewer processes than the loop has namespaces.
-func TestOnlyAKeeperTakesItsDraftAlong(t *testing.T) {
+// The pool has one place for a stateful process, and room for fewer processes than the loop has
+// namespaces.
+func TestOnlyAStatefulProcessTakesItsDraftAlong(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
 	w.executor.SetPlaces(1, 0, 1<<30)
@@ -89,7 +90,7 @@ func TestOnlyAKeeperTakesItsDraftAlong(t *testing.T) {
 	}
 	run("keeper", 0)
 	run("keeper", 1)
-	keeper := w.pid
+	process := w.pid
 	for i := range program.IdlePerSlot + 2 {
 		run(strconv.Itoa(i), 0)
 		run(strconv.Itoa(i), 1)
@@ -100,7 +101,7 @@ func TestOnlyAKeeperTakesItsDraftAlong(t *testing.T) {
 	if c := run("0", 4); string(c.GetOutcome().GetValue()) != `"0123"` {
 		t.Errorf("after the end of a process without a place, the report is %v", c)
 	}
-	if c := run("keeper", 2); w.pid != keeper {
+	if c := run("keeper", 2); w.pid != process {
 		t.Errorf("the keeper has left the pool: %v", c)
 	}
 	killLast()
@@ -137,7 +138,7 @@ func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
 
 // This worker has no limit for drafts, so only the first call of a store interval measures its
 // process.
-func TestKeeperCollectsOnlyOnRequest(t *testing.T) {
+func TestStatefulProcessCollectsOnlyOnRequest(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
 	w.Run(&api.Assign{Task: "first", Namespace: "a", Epoch: 1, Load: &api.Load{}}, drafttest.Usual, "x")

@@ -76,8 +76,8 @@ func (x *execution) Start(a *attempts.Attempt) {
 		x.beginMethod(a.Namespace)
 	}
 	switch {
-	case a.Keeper() != nil:
-		x.attach(x.takeKeeper())
+	case a.StatefulProcess() != nil:
+		x.attach(x.takeStatefulProcess())
 	case x.identity.deployment != "":
 		x.attach(x.takeDeployed())
 	case x.request.Call != "":
@@ -358,8 +358,8 @@ func (x *execution) prepare() (err error) {
 	default:
 		return x.attempt.PrepareAgain(x.ctx, x.cfg.Dir, p.ownFolder(), x.contents())
 	}
-	if x.method != nil && x.method.hasKeeper {
-		return runner.DraftLost(runner.KeeperEnded)
+	if x.method != nil && x.method.hasStatefulProcess {
+		return runner.DraftLost(runner.StatefulProcessEnded)
 	}
 	p := &process{identity: x.identity}
 	if x.method != nil {

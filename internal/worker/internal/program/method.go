@@ -349,7 +349,7 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 
 // misleads reports whether the process has changes that a report does not commit.
 func (x *execution) misleads(report attempts.Report) bool {
-	hasChanges := x.method != nil && (x.method.succeeded || x.method.hasKeeper)
+	hasChanges := x.method != nil && (x.method.succeeded || x.method.hasStatefulProcess)
 	return hasChanges && report.GetEnding() != api.Ending_SUCCESS
 }
 

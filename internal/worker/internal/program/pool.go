@@ -22,8 +22,9 @@ const (
 	// receiverPatience multiplies IdleTime and idleCPU for a process with a namespace. It takes longer to replace, and its
 	// garbage collector has more work.
 	receiverPatience = 30
-	// keeperIdlePart divides the waiting time of a draft's keeper to give the further processor time that it may use.
-	keeperIdlePart = 4
+	// statefulProcessIdlePart divides the waiting time of a draft's process to give the further
+	// processor time that it may use.
+	statefulProcessIdlePart = 4
 	// perReceiver is the number of waiting processes for the same fields. They differ in their code, files or options.
 	perReceiver = 2
 	// idleBytes is the resident memory that a waiting process can hold while an attempt has booked memory.
@@ -120,7 +121,7 @@ func (e *Executor) hasExpired(p *process, now time.Time) bool {
 	case p.isAbandoned():
 		return true
 	case p.keeps: // it can wait for days, and Go collects garbage every two minutes
-		return used > receiverPatience*idleCPU+waited/keeperIdlePart
+		return used > receiverPatience*idleCPU+waited/statefulProcessIdlePart
 	}
 	ns := p.receiver.namespace
 	vacated := ns.Items == nil || p.isOversized(subprocess.MaxSupplement(ns.ItemBytes, e.cfg.Limits.SupplementBytes))

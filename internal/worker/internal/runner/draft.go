@@ -16,9 +16,9 @@ func DraftLost(cause string) error { return draftLostError(cause) }
 
 // Causes of a loss that all executors share.
 const (
-	KeeperEnded    = "the process with the rounds since the last store has ended"
-	KeeperOutgrown = "the rounds since the last store have outgrown the memory of their process"
-	KeeperFailed   = "the variables cannot be stored: "
+	StatefulProcessEnded    = "the process with the rounds since the last store has ended"
+	StatefulProcessOutgrown = "the rounds since the last store have outgrown the memory of their process"
+	StatefulProcessFailed   = "the variables cannot be stored: "
 )
 
 // KilledInLoop returns the error for an attempt whose process was killed, or nil if the task must
@@ -35,9 +35,9 @@ func (r *Attempt) KilledInLoop(f *outcome.Failure) error {
 	return nil
 }
 
-// Encoded is like Unstart, after the keeper of the attempt's draft has encoded its changes in place
-// of running the attempt. It also accepts an attempt that was discarded meanwhile.
-func (r *Attempt) Encoded(keeper attempts.Process, changes attempts.ItemDelta) {
+// Encoded is like Unstart, after the process of the attempt's draft has encoded its changes in
+// place of running the attempt. It also accepts an attempt that was discarded meanwhile.
+func (r *Attempt) Encoded(process attempts.Process, changes attempts.ItemDelta) {
 	r.base.Budget.Release(r.Reserved) // the cache of namespaces counts the items from now on
 	r.Reserved = 0
 	if r.State != attempts.Running {
@@ -45,5 +45,5 @@ func (r *Attempt) Encoded(keeper attempts.Process, changes attempts.ItemDelta) {
 		return
 	}
 	r.leave()
-	r.base.Agent.Encoded(r.Attempt, keeper, changes)
+	r.base.Agent.Encoded(r.Attempt, process, changes)
 }
