@@ -113,7 +113,8 @@ func (s *storeIntervalRun) start(ctx context.Context, rounds int, every time.Dur
 	return err
 }
 
-// isAhead reports whether a loop runs on drafts. An ordinary round is only one ahead of the stored one.
+// isAhead reports whether a loop runs on working copies. An ordinary round is only one ahead of the
+// stored one.
 func isAhead(l *tasks.Loop) bool { return l.RunningRound > l.Done+1 && !l.Storing }
 
 // survive lets the loop meet a kill between two stores, and one during a store. It then stops the loop.
@@ -322,7 +323,8 @@ func killProcesses(_ context.Context, x *run, _ *rand.Rand) (string, error) {
 	return fmt.Sprintf("killed %d processes", len(victims)), nil
 }
 
-// killFarm kills all machines and all nodes, so that no draft is left, and starts them again.
+// killFarm kills all machines and all nodes, so that no working copy is left, and starts them
+// again.
 func killFarm(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	machines := x.cluster.runningMachines()
 	for _, m := range machines {

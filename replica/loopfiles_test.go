@@ -38,7 +38,7 @@ func shootFilm(t *testing.T, n *Node, rounds uint64) {
 	}
 	program := &record.Attachments{Program: []record.Executable{{Arch: "amd64", Content: *upload("program")}}}
 	options := &record.TaskOptions{Work: "program", Needs: has[:2], Attached: program}
-	const eachRound = 1 // nanosecond; this worker keeps no drafts
+	const eachRound = 1 // nanosecond; this worker keeps no working copies
 	task := &record.Submit{Kind: record.Run, Body: body, Options: options}
 	commit(&record.OpenStep{ID: "film", Group: []string{"reel"}, Rounds: rounds, StoreEvery: eachRound, Task: task})
 	for round := range rounds {

@@ -62,19 +62,20 @@ func (n *Node) askToStoreLoops() (awaited string, err error) {
 	return n.members.AskToStoreLoops(n.life.Ctx)
 }
 
-// awaitStoresOfPeers waits for the drafts of other nodes, but no longer than the node could have waited for its own
-// worker. The stop has begun at the given time.
+// awaitStoresOfPeers waits for the working copies of other nodes, but no longer than the node could
+// have waited for its own worker. The stop has begun at the given time.
 func (n *Node) awaitStoresOfPeers(ctx context.Context, began time.Time) {
 	for ctx.Err() == nil && time.Since(began) < n.peerPatience() {
 		background.Sleep(ctx, storePoll)
 	}
 }
 
-// peerPatience returns the time for which the drafts of other nodes can delay the stop of this one.
+// peerPatience returns the time for which the working copies of other nodes can delay the stop of
+// this one.
 func (n *Node) peerPatience() (patience time.Duration) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, w := range s.Workers() {
-			if w.Node == "" || w.Node == n.store.ID || s.UnstoredDrafts(w) == 0 {
+			if w.Node == "" || w.Node == n.store.ID || s.UnstoredWorkingCopies(w) == 0 {
 				continue
 			}
 			patience = max(patience, peerSignalTime)

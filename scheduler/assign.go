@@ -86,10 +86,10 @@ func (s *State) assignCandidates() (barred bool) {
 			s.slotReservations.SkipCrowd(t)
 		case s.mustHold(t), s.slotReservations.KeepsLimitFrom(t):
 			s.skip(t)
-		case s.steps.HasDraft(t):
-			barred = !s.placeOnDraft(n, t) || barred
+		case s.steps.HasWorkingCopy(t):
+			barred = !s.placeOnWorkingCopy(n, t) || barred
 			s.slotReservations.FollowAssignment(t)
-		case s.steps.MisplacesDraft(t, w.Owner.(*record.Worker)):
+		case s.steps.MisplacesWorkingCopy(t, w.Owner.(*record.Worker)):
 			s.steps.AbandonStoreInterval(s.steps.Of(t), s.Clock)
 			s.skip(t)
 			barred = true

@@ -48,7 +48,7 @@
 //	unfolded          the finished tasks whose results wait for an ordered fold
 //	removals          the removed jobs of which tasks may remain
 //	steps             the steps and loops, with their store intervals and journals
-//	holders           the workers with drafts, and the tasks that are bound to those that drain
+//	holders           the workers with working copies, and the tasks that are bound to those that drain
 //	slotReservations  the slots that running loops keep
 //	cutter            the rounds that stopping loops give up
 //	gate              the rules for other work in the groups of running loops
@@ -150,7 +150,8 @@
 // parts until their receivers are ready (loops/step.go). A loop is a step whose parts the scheduler
 // creates itself, round after round (loop.go). Its tasks vanish with their round, and its journal
 // keeps their output, values and files (loops/history.go). Many rounds form a store interval. Their
-// changes stay on the workers as drafts, until a store commits them together (loop_interval.go).
+// changes stay on the workers as working copies, until a store commits them together
+// (loop_interval.go).
 //
 // An event only counts, and marks its step as changed. Before the command ends, followUp calls
 // advanceStep, which draws the consequences. One round of a loop takes this way:
@@ -160,21 +161,22 @@
 //	beginStoreInterval  opens a store interval, if the loop has an interval and an ordinary round has succeeded
 //	LayOut              gives the members their holders, on the slots that the loop keeps (loops/reservation.go)
 //	createParts         creates the parts, which are assigned like other tasks
-//	placeOnDraft        keeps a member with a draft on its holder, even if that drains (loops/drain.go)
-//	DraftOf             gives the leader the store interval and the member's count of tasks, for the assignment
+//	placeOnWorkingCopy  keeps a member with a working copy on its holder, even if that drains (loops/drain.go)
+//	WorkingCopyOf       gives the leader the store interval and the member's count of tasks, for the assignment
 //	judgeReport         checks the report of the worker
 //	lossInReport        compares the store interval and the count in the report with the record
-//	keepChanges         applies the changed items, or only counts the task for the draft
+//	keepChanges         applies the changed items, or only counts the task for the working copy
 //	linkToStep          makes each submission of the task a message of the next superstep
 //	leaveStep           counts the finished task
 //	releaseSuperstep    lets the next superstep of messages into the lines, when a superstep has ended
 //	endRound            counts the round, and lets a store interval continue or store
-//	advanceStore        creates one task in each member, which reports its draft
-//	advanceCommit       applies all drafts, and closes the store interval
+//	advanceStore        creates one task in each member, which reports its working copy
+//	advanceCommit       applies all working copies, and closes the store interval
 //
-// Between DraftOf and the report, the worker compares the count with its own before any code runs
-// (internal/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing or a
-// task fails, dropStoreInterval takes the loop back to its stored round (loops/loss.go).
+// Between WorkingCopyOf and the report, the worker compares the count with its own before any code
+// runs (internal/agent/attempts/workingcopy.go), and its process keeps the changes. If a working
+// copy is missing or a task fails, dropStoreInterval takes the loop back to its stored round
+// (loops/loss.go).
 //
 // Most rounds of a store interval skip this way: on the fast path, the leader runs them without
 // tasks (loops/fastpath.go).

@@ -101,11 +101,12 @@ func HoldsAnchors(s *State, loop string) bool {
 	return x != nil && x.HoldsAnchors(s.Level)
 }
 
-// WaitsForItsHolder reports whether an assigned task continues a draft, or begins one where its loop has laid it out.
+// WaitsForItsHolder reports whether an assigned task continues a working copy, or begins one where
+// its loop has laid it out.
 func WaitsForItsHolder(s *State, t *record.Task) bool {
 	x := s.steps.StoreIntervalOf(t)
 	isLaidOut := x != nil && x.SlotReservation.AllocationOn(t.Worker).Usable > 0 && t.Attempt <= namespaces.MaxStays
-	return s.DraftOf(t).Count > 0 || isLaidOut
+	return s.WorkingCopyOf(t).Count > 0 || isLaidOut
 }
 
 // IsQueuePaused reports whether the queue of a submission is paused.

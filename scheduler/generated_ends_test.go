@@ -14,18 +14,18 @@ import (
 // changeWorkers lets workers leave on purpose and join, while loops run their rounds.
 func (h *history) changeWorkers() {
 	for _, w := range slices.Clone(h.s.Workers()) {
-		isDone := w.Drain && w.Assigned() == 0 && h.s.UnstoredDrafts(w) == 0
+		isDone := w.Drain && w.Assigned() == 0 && h.s.UnstoredWorkingCopies(w) == 0
 		if isDone && h.uses("leave after the store", 1) {
 			h.send("", &WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Cause: "gone"})
 			h.startWorker(w.ID)
 		}
 	}
-	drafted := h.pickTask(slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.DraftOf(t).StoreInterval == 0 }))
-	if drafted != nil && h.uses("drain a holder", 3) {
-		h.send("", &DrainWorker{Worker: drafted.Worker, Drain: true})
+	uncommitted := h.pickTask(slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.WorkingCopyOf(t).StoreInterval == 0 }))
+	if uncommitted != nil && h.uses("drain a holder", 3) {
+		h.send("", &DrainWorker{Worker: uncommitted.Worker, Drain: true})
 	}
 	name := oneOf(h, "joining worker", "w1", "w2")
-	if drafted != nil && h.s.Worker(name) == nil && h.uses("join a worker", 3) {
+	if uncommitted != nil && h.s.Worker(name) == nil && h.uses("join a worker", 3) {
 		h.startWorker(name)
 	}
 }
@@ -43,7 +43,7 @@ func (w *lossWatch) follow(h *history, e *event) {
 		}
 	}
 	for _, x := range e.effects {
-		if x.Kind == Assigned && h.drafts[AttemptRef{Task: x.Task.ID, Number: x.Attempt}].Stores && h.s.Worker(x.Worker).Drain {
+		if x.Kind == Assigned && h.workingCopies[AttemptRef{Task: x.Task.ID, Number: x.Attempt}].Stores && h.s.Worker(x.Worker).Drain {
 			w.drainedStores++
 		}
 	}

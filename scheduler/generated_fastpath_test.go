@@ -88,15 +88,15 @@ func runModel() (afterRound [][]uint64, states []map[uint64]bool) {
 
 // modelLoop has what the workers know of the model loop.
 type modelLoop struct {
-	hasBegun bool
-	drafts   map[modelDraft]uint64 // hashes
-	opened   [3]modelDraft         // by position: the draft after the newest task that has opened a fast-path run
+	hasBegun      bool
+	workingCopies map[modelWorkingCopy]uint64 // hashes
+	opened        [3]modelWorkingCopy         // by position: the working copy after the newest task that has opened a fast-path run
 
 	undelivered int // messages that reporting parts have submitted
 }
 
-// modelDraft names the draft of a member after some tasks.
-type modelDraft struct {
+// modelWorkingCopy names the working copy of a member after some tasks.
+type modelWorkingCopy struct {
 	storeInterval, count uint64
 	position             int
 }
@@ -151,12 +151,12 @@ func (a *attempt) followModel() {
 	if StepOf(a.task) != modelID {
 		return
 	}
-	d := a.drafts[attemptOf(a.task)]
+	d := a.workingCopies[attemptOf(a.task)]
 	hash := a.storedHash(position)
 	if d.Count > 0 {
-		hash = a.model.drafts[modelDraft{d.StoreInterval, d.Count, position}]
+		hash = a.model.workingCopies[modelWorkingCopy{d.StoreInterval, d.Count, position}]
 	}
-	next := modelDraft{d.StoreInterval, d.Count + 1, position}
+	next := modelWorkingCopy{d.StoreInterval, d.Count + 1, position}
 	var sent []modelCall
 	switch {
 	case d.Stores:
@@ -170,7 +170,7 @@ func (a *attempt) followModel() {
 	default:
 		hash, sent = a.modelCall(position).run(hash)
 	}
-	a.model.drafts[next] = hash
+	a.model.workingCopies[next] = hash
 	a.Delta.Put = []Item{{Key: modelItem, Value: fmt.Append(nil, hash)}}
 	for _, c := range sent {
 		message := cell(a.nextID(), modelGroup[c.to])
@@ -261,8 +261,8 @@ func (h *history) runSuperstep(v FastPathInfo) *fastPathLeader {
 	p := h.fastPathMembers[v.Number]
 	if v.Told == 0 && (p == nil || p.round < v.Round) {
 		p = &fastPathLeader{round: v.Round - 1}
-		for _, draft := range h.model.opened {
-			p.hashes = append(p.hashes, h.model.drafts[draft])
+		for _, workingCopy := range h.model.opened {
+			p.hashes = append(p.hashes, h.model.workingCopies[workingCopy])
 		}
 		h.fastPathMembers[v.Number] = p
 	}

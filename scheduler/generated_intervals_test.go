@@ -22,14 +22,14 @@ var storeIntervalSubject = subject{
 }
 
 const (
-	wrongDraft       faultKind = "a task gets a draft that its worker cannot have"
-	passedDraft      faultKind = "other work uses a namespace that has a draft"
-	partialStore     faultKind = "a store commits in some members only, or after its loss"
-	unheededShortage faultKind = "a stretch begins although a worker lacks the memory"
-	fallingRound     faultKind = "the number of stored rounds falls"
-	earlyEffect      faultKind = "a timer or a reply exists before the store of its stretch"
-	lostEffect       faultKind = "a stretch is stored without one of its timers or replies"
-	repeatedFailure  faultKind = "a round that has failed runs again without a repair"
+	wrongWorkingCopy  faultKind = "a task gets a draft that its worker cannot have"
+	passedWorkingCopy faultKind = "other work uses a namespace that has a draft"
+	partialStore      faultKind = "a store commits in some members only, or after its loss"
+	unheededShortage  faultKind = "a stretch begins although a worker lacks the memory"
+	fallingRound      faultKind = "the number of stored rounds falls"
+	earlyEffect       faultKind = "a timer or a reply exists before the store of its stretch"
+	lostEffect        faultKind = "a stretch is stored without one of its timers or replies"
+	repeatedFailure   faultKind = "a round that has failed runs again without a repair"
 )
 
 // runRounds lets the tasks of loops succeed for a while, so that other actions meet open store
@@ -45,7 +45,7 @@ func (h *history) runRounds() (reported bool) {
 	}
 	for i := range 2 + h.roll("reports", 14) {
 		h.using(h.nth(i), func() { h.leadFastPaths() })
-		running := slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.DraftOf(t).Cell == nil })
+		running := slices.DeleteFunc(h.running(), func(t *Task) bool { return h.s.WorkingCopyOf(t).Cell == nil })
 		if len(running) == 0 {
 			break
 		}
@@ -67,16 +67,17 @@ func (h *history) runRounds() (reported bool) {
 	return reported
 }
 
-func (a *attempt) hasDraft() bool { return a.StoreInterval != 0 }
+func (a *attempt) hasWorkingCopy() bool { return a.StoreInterval != 0 }
 
-// losesDraft can spoil the draft of an attempt. The farm refuses such a report, so this is no setback.
-func (a *attempt) losesDraft() bool {
+// losesWorkingCopy can spoil the working copy of an attempt. The farm refuses such a report, so
+// this is no setback.
+func (a *attempt) losesWorkingCopy() bool {
 	switch {
-	case a.hasDraft() && a.happens("lost draft", 12):
-		a.Status, a.Cause = DraftLost, "killed"
+	case a.hasWorkingCopy() && a.happens("lost draft", 12):
+		a.Status, a.Cause = WorkingCopyLost, "killed"
 		a.lacksMemory()
-	case a.hasDraft() && a.happens("outdated draft", 12):
-		a.Draft++
+	case a.hasWorkingCopy() && a.happens("outdated draft", 12):
+		a.WorkingCopy++
 	default:
 		return false
 	}
@@ -85,14 +86,14 @@ func (a *attempt) losesDraft() bool {
 
 // lacksMemory can add a shortage to the report of a task whose loop has store intervals.
 func (a *attempt) lacksMemory() {
-	if a.drafts[attemptOf(a.task)].Cell != nil && a.happens("shortage of a worker", 40) {
+	if a.workingCopies[attemptOf(a.task)].Cell != nil && a.happens("shortage of a worker", 40) {
 		a.Shortage = "too large"
 	}
 }
 
 // markUndraftable can say in the report of a loop's task that its code could wait or import namespaces.
 func (a *attempt) markUndraftable() {
-	if a.drafts[attemptOf(a.task)].FallsBack && a.happens("undraftable code", 30) {
+	if a.workingCopies[attemptOf(a.task)].FallsBack && a.happens("undraftable code", 30) {
 		a.Undraftable = true
 	}
 }
@@ -115,12 +116,13 @@ func stableKey(key string) string {
 func (a *attempt) runNoCode() {
 	c := a.Complete
 	*c = Complete{Task: c.Task, Attempt: c.Attempt, Status: c.Status, Worker: c.Worker, Incarnation: c.Incarnation,
-		Epoch: c.Epoch, BaseVersion: c.BaseVersion, StoreInterval: c.StoreInterval, Draft: c.Draft}
+		Epoch: c.Epoch, BaseVersion: c.BaseVersion, StoreInterval: c.StoreInterval, WorkingCopy: c.WorkingCopy}
 }
 
-// keepDraft removes the changes from a report, because the worker keeps them as a draft.
-func (a *attempt) keepDraft() {
-	switch d := a.drafts[attemptOf(a.task)]; {
+// keepWorkingCopy removes the changes from a report, because the worker keeps them as a working
+// copy.
+func (a *attempt) keepWorkingCopy() {
+	switch d := a.workingCopies[attemptOf(a.task)]; {
 	case d.Stores:
 		delta := a.Delta
 		a.runNoCode()
@@ -153,15 +155,15 @@ type watchedStoreInterval struct {
 	number  uint64
 	loop    string
 	group   []string
-	members map[string]*memberDraft
+	members map[string]*memberWorkingCopy
 	isLost  bool
 
 	hasEffects bool     // a report may have had effects that wait for the store
 	buffered   []string // IDs of those timers and replies whose existence is yet to be checked
 }
 
-// memberDraft is the draft on the worker of a member.
-type memberDraft struct {
+// memberWorkingCopy is the working copy on the worker of a member.
+type memberWorkingCopy struct {
 	epoch, count uint64
 	version      uint64 // from which it has begun
 	isReported   bool
@@ -210,9 +212,11 @@ func (w *storeIntervalWatch) follow(h *history, e *event) {
 	}
 }
 
-// isOfWatchedStoreInterval reports whether a draft belongs to a store interval that has begun since
-// the promises hold. The number of an interval is the Order at its beginning.
-func (h *history) isOfWatchedStoreInterval(d Draft) bool { return d.StoreInterval > h.orderAtUpgrade }
+// isOfWatchedStoreInterval reports whether a working copy belongs to a store interval that has
+// begun since the promises hold. The number of an interval is the Order at its beginning.
+func (h *history) isOfWatchedStoreInterval(d WorkingCopy) bool {
+	return d.StoreInterval > h.orderAtUpgrade
+}
 
 func (w *storeIntervalWatch) find(number uint64) *watchedStoreInterval {
 	for _, k := range w.open {
@@ -224,13 +228,13 @@ func (w *storeIntervalWatch) find(number uint64) *watchedStoreInterval {
 }
 
 func (w *storeIntervalWatch) followAssignment(h *history, t *Task) {
-	d := h.drafts[attemptOf(t)]
+	d := h.workingCopies[attemptOf(t)]
 	_, _, group := h.s.RoundOf(t)
 	for _, k := range w.open {
 		isOwn := strings.HasPrefix(t.ID, k.loop+"/") && len(group) > 0 // a timer belongs to no round
 		concernsTask := isOwn || slices.Contains(k.group, t.Namespace)
 		if k.number != d.StoreInterval && !k.isDecided() && concernsTask {
-			h.fail(passedDraft, "%s starts in %q during stretch %d", t.ID, t.Namespace, k.number)
+			h.fail(passedWorkingCopy, "%s starts in %q during stretch %d", t.ID, t.Namespace, k.number)
 		}
 	}
 	if x := h.s.StepInfo(StepOf(t), nil); x != nil && x.CatchesUp && x.RunningRound >= x.FailedRound {
@@ -245,14 +249,14 @@ func (w *storeIntervalWatch) followAssignment(h *history, t *Task) {
 		if reason := h.s.StepInfo(loop, nil).StoresBecause; strings.Contains(reason, "lacks memory") {
 			h.fail(unheededShortage, "stretch %d begins, but %s", d.StoreInterval, reason)
 		}
-		k = &watchedStoreInterval{number: d.StoreInterval, loop: loop, group: group, members: map[string]*memberDraft{}}
+		k = &watchedStoreInterval{number: d.StoreInterval, loop: loop, group: group, members: map[string]*memberWorkingCopy{}}
 		for _, name := range group {
-			k.members[name] = &memberDraft{version: versionOf(h, name)}
+			k.members[name] = &memberWorkingCopy{version: versionOf(h, name)}
 		}
 		w.open = append(w.open, k)
 	}
 	if m := k.members[t.Namespace]; m == nil || (m.count > 0 && m.epoch != t.Epoch) {
-		h.fail(wrongDraft, "%s starts in epoch %d, but its namespace has %+v", t.ID, t.Epoch, m)
+		h.fail(wrongWorkingCopy, "%s starts in epoch %d, but its namespace has %+v", t.ID, t.Epoch, m)
 	}
 }
 
@@ -264,19 +268,19 @@ func versionOf(h *history, name string) uint64 {
 }
 
 func (w *storeIntervalWatch) followEnd(h *history, t *Task, c Command) {
-	d := h.drafts[attemptOf(t)]
+	d := h.workingCopies[attemptOf(t)]
 	report, isReport := c.(*Complete)
 	if t.State != Succeeded || !h.isOfWatchedStoreInterval(d) || !isReport || report.Task != t.ID {
 		return
 	}
 	k := w.find(d.StoreInterval)
 	if k == nil {
-		h.fail(wrongDraft, "%s succeeds after the end of its stretch", t.ID)
+		h.fail(wrongWorkingCopy, "%s succeeds after the end of its stretch", t.ID)
 		return
 	}
 	m := k.members[t.Namespace]
-	if m.count != d.Count || report.Draft != d.Count {
-		h.fail(wrongDraft, "%s was assigned as task %d, and succeeds as task %d after %d others", t.ID, d.Count, report.Draft, m.count)
+	if m.count != d.Count || report.WorkingCopy != d.Count {
+		h.fail(wrongWorkingCopy, "%s was assigned as task %d, and succeeds as task %d after %d others", t.ID, d.Count, report.WorkingCopy, m.count)
 	}
 	m.count++
 	m.epoch, m.isReported, m.isRemoved = t.Epoch, d.Stores, m.isRemoved || report.Removes
@@ -336,7 +340,7 @@ func (k *watchedStoreInterval) hasEnded(h *history) bool {
 			h.fail(partialStore, "%s has the store of stretch %d, which is not decided", name, k.number)
 		}
 		if !k.isLost && !k.isDecided() && versionOf(h, name) != k.members[name].version {
-			h.fail(passedDraft, "%s has changed during stretch %d", name, k.number)
+			h.fail(passedWorkingCopy, "%s has changed during stretch %d", name, k.number)
 		}
 	}
 	if !k.isDecided() || k.isLost {

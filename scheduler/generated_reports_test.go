@@ -144,7 +144,7 @@ func (h *history) newAttempt(t *Task) *attempt {
 	} else if t.Home() != "" {
 		c.Epoch = t.Epoch
 	}
-	c.StoreInterval, c.Draft = h.drafts[attemptOf(t)].StoreInterval, h.drafts[attemptOf(t)].Count
+	c.StoreInterval, c.WorkingCopy = h.workingCopies[attemptOf(t)].StoreInterval, h.workingCopies[attemptOf(t)].Count
 	if t.IsTransaction() {
 		c.Access = &Access{Reads: h.reads[attemptOf(t)]}
 	}
@@ -184,7 +184,7 @@ func (a *attempt) run() {
 		a.Yield = &Yield{Unstarted: uint32(unstarted)}
 	}
 	a.markUndraftable()
-	if a.losesDraft() {
+	if a.losesWorkingCopy() {
 		return
 	}
 	for _, b := range setbacks {
@@ -215,7 +215,7 @@ func (a *attempt) deliver() bool {
 		a.InputsDone, a.Outcome = uint64(a.inputs), outcomeOf(a.inputs, -1)
 	}
 	a.followModel()
-	a.keepDraft()
+	a.keepWorkingCopy()
 	if apiconv.MayDivide(a.Complete) {
 		apiconv.AddParts(a.s, a.Complete)
 	}

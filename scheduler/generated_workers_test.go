@@ -152,11 +152,12 @@ func (h *history) returnAttempts(w *Worker) bool {
 	return len(c.Attempts) > 0 && h.send("", c)
 }
 
-// receiveAssignments notes the versions from which transactions begin, and the drafts of other tasks.
+// receiveAssignments notes the versions from which transactions begin, and the working copies of
+// other tasks.
 func (h *history) receiveAssignments(effects []Effect) {
 	for _, e := range effects {
 		if e.Kind == Assigned {
-			h.drafts[AttemptRef{Task: e.Task.ID, Number: e.Attempt}] = h.s.DraftOf(e.Task)
+			h.workingCopies[AttemptRef{Task: e.Task.ID, Number: e.Attempt}] = h.s.WorkingCopyOf(e.Task)
 		}
 		if e.Kind == Assigned && e.Task.IsTransaction() {
 			h.reads[AttemptRef{Task: e.Task.ID, Number: e.Attempt}] = h.stamps(e.Task.Namespaces())

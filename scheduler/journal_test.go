@@ -235,7 +235,7 @@ func TestJournalFollowsStoreIntervals(t *testing.T) {
 		for len(s.heads()) > 0 && s.loop().RunningRound != round {
 			task := s.heads()[0]
 			c := s.run(task)
-			if task.IsPart() && !s.state.DraftOf(task).Stores {
+			if task.IsPart() && !s.state.WorkingCopyOf(task).Stores {
 				c.Outcome = s.reportWith(&api.Outcome{Value: []byte(value), Notice: value}, "").Outcome
 			}
 			s.state.Step(c)

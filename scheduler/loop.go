@@ -133,7 +133,7 @@ func (s *State) advanceLoop(x *loops.Step) {
 		return
 	}
 	if x.InSuperstep[x.Superstep] == 0 && x.Live > 0 {
-		if x.StoreInterval.Phase == record.Drafting && x.StoreInterval.Wanted == record.ByMessage {
+		if x.StoreInterval.Phase == record.Computing && x.StoreInterval.Wanted == record.ByMessage {
 			x.StoreInterval.Explain(record.ByMessage)
 			s.steps.BeginStore(x, s.moment())
 			return
@@ -146,8 +146,8 @@ func (s *State) advanceLoop(x *loops.Step) {
 // endRound follows the success of all tasks of a round.
 func (s *State) endRound(x *loops.Step) {
 	s.steps.Counts.CountRound(&x.StoreInterval)
-	if x.StoreInterval.Phase == record.Drafting {
-		s.endDraftedRound(x)
+	if x.StoreInterval.Phase == record.Computing {
+		s.endUncommittedRound(x)
 		return
 	}
 	s.holders.MeasureRound(x, s.moment())
@@ -326,7 +326,7 @@ func (s *State) Membership(name string) Membership {
 func (s *State) considerFastPath(x *loops.Step) {
 	h := &x.StoreInterval
 	mayPay := x.Round > h.Rest.Until && x.Round < x.LastOfStoreInterval()
-	if s.Level < since.FastPathRounds || h.Phase != record.Drafting || !mayPay {
+	if s.Level < since.FastPathRounds || h.Phase != record.Computing || !mayPay {
 		return
 	}
 	if !s.callsPassFreely(x) || !s.holders.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseDirectMessageFiles(s.workers.List, s.Level) {

@@ -13,10 +13,11 @@ import (
 // A simulation rewrites all its state in each round, and nobody waits for the middle rounds. So a
 // loop runs many rounds as a store interval, which is one transaction of its group. The reports of
 // an interval carry messages and votes, but no items. The changes of each member stay on its
-// holder, as a draft, until a store commits all drafts together. No namespace ever rolls back.
+// holder, as a working copy, until a store commits all working copies together. No namespace ever
+// rolls back.
 //
 //	         beginStoreInterval       BeginStore            the last report          the last delta
-//	closed ───────────────▶ drafting ────────────▶ storing ─────────────────▶ committing ──────────▶ closed
+//	closed ───────────────▶ computing ────────────▶ storing ─────────────────▶ committing ──────────▶ closed
 //	                           │                      │
 //	                           └──────▶ lost ◀────────┘  LoseStoreInterval
 //	                                     └──▶ discarding ──▶ closed, and the loop is back at its stored round
@@ -40,7 +41,7 @@ import (
 //	loop_interval.go  workers that are silent
 //	loops/interval.go      other work in a member
 //	loops/interval.go     the checks of commands and reports
-//	record/loop_interval.go    drafts that do not fit into a worker
+//	record/loop_interval.go    working copies that do not fit into a worker
 //	loop_interval.go    the record, and the queries
 //	loops/fastpath.go            rounds that run outside the log
 
@@ -73,12 +74,13 @@ func (s *State) beginStoreInterval(x *loops.Step) {
 	}
 	s.Order++
 	h.Number, h.Began, h.Wanted = s.Order, s.Clock, record.NoCause
-	h.Drafts = make([]uint64, len(x.Group))
-	h.Enter(record.Drafting)
+	h.WorkingCopies = make([]uint64, len(x.Group))
+	h.Enter(record.Computing)
 	s.steps.AddMembers(x)
 }
 
-// obstacleToStoreInterval returns the reason why the next round of a loop must not run on drafts.
+// obstacleToStoreInterval returns the reason why the next round of a loop must not run on working
+// copies.
 func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
 	if cause := s.holders.ThreatTo(x, &s.access, s.moment()); cause != record.NoCause {
 		return cause
@@ -106,9 +108,9 @@ func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
 	return x.SlotReservation.Wish(s.Clock)
 }
 
-// endDraftedRound follows a complete round of a store interval with the next one, or with the
+// endUncommittedRound follows a complete round of a store interval with the next one, or with the
 // store.
-func (s *State) endDraftedRound(x *loops.Step) {
+func (s *State) endUncommittedRound(x *loops.Step) {
 	h := &x.StoreInterval
 	if h.IsIn(record.OpeningFastPath) {
 		if s.holders.BeginFastPath(x, &s.access.Tokens, s.Clock) {
@@ -145,7 +147,7 @@ func (s *State) advanceStoreInterval(x *loops.Step) bool {
 	if x.StoreInterval.Phase == record.Committing {
 		s.advanceCommit(x)
 	}
-	return x.StoreInterval.Phase == record.Closed || (x.StoreInterval.Phase == record.Drafting && !x.StoreInterval.IsIn(record.OnFastPath))
+	return x.StoreInterval.Phase == record.Closed || (x.StoreInterval.Phase == record.Computing && !x.StoreInterval.IsIn(record.OnFastPath))
 }
 
 // applyToStoreInterval deals with a report that ends a store interval, has effects to buffer, or is
@@ -169,7 +171,8 @@ func (s *State) applyToStoreInterval(t *record.Task, c *record.Complete, n *reco
 	return record.Result{Code: record.OK, Order: t.Order}, true
 }
 
-// keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the draft.
+// keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the
+// working copy.
 func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
 	s.steps.JudgeForFastPath(t, c, s.Level)
 	x := s.steps.StoreIntervalOf(t)
@@ -178,15 +181,15 @@ func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Compl
 		return
 	}
 	h := &x.StoreInterval
-	h.Drafts[x.Positions[t.Namespace]]++
+	h.WorkingCopies[x.Positions[t.Namespace]]++
 	if c.Files != nil { // frames and models should not wait for the interval
 		h.Want(record.ByFiles)
 	}
 }
 
-// placeOnDraft assigns the first task of a namespace with a draft to the holder. If that worker
-// cannot take it, the store interval is lost, and the result is false.
-func (s *State) placeOnDraft(n *record.Namespace, t *record.Task) bool {
+// placeOnWorkingCopy assigns the first task of a namespace with a working copy to the holder. If
+// that worker cannot take it, the store interval is lost, and the result is false.
+func (s *State) placeOnWorkingCopy(n *record.Namespace, t *record.Task) bool {
 	holder := s.workers.Holder(n)
 	if s.Level >= since.RequestedStores && holder != nil && holder.Exclusive { // its suspect must end first
 		s.skip(t)
@@ -201,8 +204,8 @@ func (s *State) placeOnDraft(n *record.Namespace, t *record.Task) bool {
 	return false
 }
 
-// DraftOf returns the draft of a running task. It is zero for most tasks.
-func (s *State) DraftOf(t *record.Task) (d record.Draft) {
+// WorkingCopyOf returns the working copy of a running task. It is zero for most tasks.
+func (s *State) WorkingCopyOf(t *record.Task) (d record.WorkingCopy) {
 	d.GuestSlots, d.StoreIntervalSlots = s.holders.Allowance(t)
 	x := s.steps.Of(t)
 	if x == nil || !x.Has(t.Namespace) {
@@ -218,7 +221,7 @@ func (s *State) DraftOf(t *record.Task) (d record.Draft) {
 	if h.IsOpen() {
 		ahead := slices.Index(s.namespaces.GetOrEmpty(t.Namespace).Tasks, t) // these were assigned before it
 		d.StoreInterval, d.Stores = h.Number, x.IsStoreTask(t)
-		d.Count = h.Drafts[x.Positions[t.Namespace]] + uint64(max(ahead, 0))
+		d.Count = h.WorkingCopies[x.Positions[t.Namespace]] + uint64(max(ahead, 0))
 	}
 	if x.OpensFastPath(t) {
 		d.OpensFastPath = h.FastPath.Number
@@ -230,9 +233,9 @@ func (s *State) DraftOf(t *record.Task) (d record.Draft) {
 	return d
 }
 
-// DraftHolder returns the worker whose draft of a namespace belongs to a store interval. It returns
-// "" if that interval is not open.
-func (s *State) DraftHolder(namespace string, interval uint64) string {
+// WorkingCopyHolder returns the worker whose working copy of a namespace belongs to a store
+// interval. It returns "" if that interval is not open.
+func (s *State) WorkingCopyHolder(namespace string, interval uint64) string {
 	x := s.steps.Members[namespace]
 	if x == nil || x.StoreInterval.Number != interval {
 		return ""
@@ -240,8 +243,8 @@ func (s *State) DraftHolder(namespace string, interval uint64) string {
 	return s.namespaces.GetOrEmpty(namespace).Worker
 }
 
-// A store is one more superstep. Each member gets a task that runs no code, and reports the draft
-// as a delta. The state checks that delta as usual, and keeps it in a record. The last report
+// A store is one more superstep. Each member gets a task that runs no code, and reports the working
+// copy as a delta. The state checks that delta as usual, and keeps it in a record. The last report
 // decides the store.
 //
 // Suppose that round 40 ends a store interval that began after round 10. The members then go from
@@ -351,11 +354,12 @@ func storeEveryAllowed(c *record.OpenStep, part *record.Submit, level uint64) re
 	return record.Result{Code: record.OK}
 }
 
-// decideStore commits a store interval whose members have all reported their drafts, and lets its
-// effects begin.
+// decideStore commits a store interval whose members have all reported their working copies, and
+// lets its effects begin.
 //
-// Other work may have taken an ID or used up a limit since their reports. Their senders would then have
-// failed, but the drafts have their changes. So the loop repeats that round as an ordinary one.
+// Other work may have taken an ID or used up a limit since their reports. Their senders would then
+// have failed, but the working copies have their changes. So the loop repeats that round as an
+// ordinary one.
 func (s *State) decideStore(x *loops.Step) {
 	list, b := s.steps.TakeEffects(x, s.blobs.Chunks), s.newBatch()
 	children := make([][]*record.Submit, len(list))
@@ -381,7 +385,7 @@ func (s *State) decideStore(x *loops.Step) {
 
 // releaseMembers lets other tasks into the group of a store interval that ends.
 func (s *State) releaseMembers(x *loops.Step) {
-	x.StoreInterval.Drafts = nil
+	x.StoreInterval.WorkingCopies = nil
 	for _, name := range x.Group {
 		delete(s.steps.Members, name)
 		s.deferredTasks.MarkChanged(name)
@@ -406,7 +410,7 @@ func (s *State) makeRoomInMember(n *record.Namespace, t *record.Task) {
 	}
 }
 
-// conflict is Store.Conflict, but also returns a written namespace that has a draft.
+// conflict is Store.Conflict, but also returns a written namespace that has a working copy.
 func (s *State) conflict(t *record.Task, a *record.Access) string {
 	for i := range a.Writes {
 		name := a.Writes[i].Namespace
@@ -428,21 +432,22 @@ func (s *State) assignBound() (hasLost bool) {
 			continue
 		}
 		s.placement.Dequeue(&t.Placing)
-		hasLost = !s.placeOnDraft(s.namespaces.Get(t.Namespace), t) || hasLost
+		hasLost = !s.placeOnWorkingCopy(s.namespaces.Get(t.Namespace), t) || hasLost
 	}
 	return hasLost
 }
 
-// UnstoredDrafts returns the number of namespaces that a worker must still store before it can end
-// without a loss. It is 0 at the feature levels at which a drain is a loss anyway. It leaves out the
-// rounds that a paused queue holds up, because whoever has paused it may resume it only after the drain.
-func (s *State) UnstoredDrafts(w *record.Worker) (count int) {
+// UnstoredWorkingCopies returns the number of namespaces that a worker must still store before it
+// can end without a loss. It is 0 at the feature levels at which a drain is a loss anyway. It
+// leaves out the rounds that a paused queue holds up, because whoever has paused it may resume it
+// only after the drain.
+func (s *State) UnstoredWorkingCopies(w *record.Worker) (count int) {
 	if s.Level < since.PlannedEnds {
 		return 0
 	}
 	for _, x := range s.steps.Loops {
 		if !s.holders.IsHeldByPause(x, s.Level) {
-			count += s.holders.DraftsOn(x, w)
+			count += s.holders.WorkingCopiesOn(x, w)
 		}
 	}
 	return count
@@ -455,7 +460,7 @@ func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
 		return n
 	}
 	for _, x := range s.steps.Loops {
-		if !x.MayDraft() || !concerns(x) {
+		if !x.MayHaveWorkingCopies() || !concerns(x) {
 			continue
 		}
 		n.Loops = append(n.Loops, x.ID)
@@ -467,9 +472,9 @@ func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
 	return n
 }
 
-// revokeStoreInterval takes the drafts of a lost store interval from their workers. Each member
-// gets a new epoch with its next task. A holder that has reported its draft has a version that will
-// get other content.
+// revokeStoreInterval takes the working copies of a lost store interval from their workers. Each
+// member gets a new epoch with its next task. A holder that has reported its working copy has a
+// version that will get other content.
 func (s *State) revokeStoreInterval(x *loops.Step) {
 	x.StoreInterval.Enter(record.Discarding)
 	if p := &x.StoreInterval.FastPath; p.Phase != record.NoFastPath {
@@ -520,13 +525,13 @@ func (s *State) dropStoreInterval(x *loops.Step) {
 	x.Refusal, x.Refused, x.Stalled = "", false, nil
 }
 
-// The loss of a draft costs all rounds of its store interval, however young the running attempts
-// are. So from the level AwaitedStoreIntervals on, the farm waits for the store intervals of a
-// silent worker as for long attempts (worker_loss.go). Such an AwaitedAttempt has the ID of the
-// loop, and the number 0.
+// The loss of a working copy costs all rounds of its store interval, however young the running
+// attempts are. So from the level AwaitedStoreIntervals on, the farm waits for the store intervals
+// of a silent worker as for long attempts (worker_loss.go). Such an AwaitedAttempt has the ID of
+// the loop, and the number 0.
 //
-// The worker keeps all attempts of an awaited store interval, and gets the next tasks of its drafts
-// like a draining worker (loops/drain.go). It receives them when it connects again.
+// The worker keeps all attempts of an awaited store interval, and gets the next tasks of its
+// working copies like a draining worker (loops/drain.go). It receives them when it connects again.
 
 // StoreIntervalsOn returns the loops that would lose rounds with a worker, with the log times at
 // which their store intervals have begun. It returns nil at the feature levels at which the farm
@@ -537,7 +542,7 @@ func (s *State) StoreIntervalsOn(w *record.Worker) map[string]int64 {
 	}
 	began := map[string]int64{}
 	for _, x := range s.steps.Loops {
-		if s.holders.DraftsOn(x, w) > 0 {
+		if s.holders.WorkingCopiesOn(x, w) > 0 {
 			began[x.ID] = x.StoreInterval.Began
 		}
 	}

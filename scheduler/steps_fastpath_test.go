@@ -130,7 +130,7 @@ func TestFastPathReturnsToTheLogInAnySuperstep(t *testing.T) {
 	}
 }
 
-func TestNextFastPathContinuesTheDrafts(t *testing.T) {
+func TestNextFastPathContinuesTheWorkingCopies(t *testing.T) {
 	s := newFastPath(t)
 	first, interval := s.fastPath().Number, s.state.steps.Open["l"].StoreInterval.Number
 	s.endFastPath(9, record.FastPathEnd{})
@@ -253,7 +253,7 @@ func TestOlderWorkerGetsNoOpeningTask(t *testing.T) {
 	s.runToRound(2)
 	s.replaceWorker(asMachineOfLevel10)
 	for _, task := range s.heads() {
-		if s.state.DraftOf(task).OpensFastPath != 0 {
+		if s.state.WorkingCopyOf(task).OpensFastPath != 0 {
 			t.Fatalf("it has got %s", task.ID)
 		}
 	}
@@ -510,7 +510,7 @@ func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 		c := s.reportIn("c0")
 		c.Outcome = noteOf(9, 0, true, &api.Outcome{Value: []byte("9"), Stdout: []byte("told before")}).Outcome
 		c.Notes = [][]byte{noteOf(9, 0, false, &api.Outcome{Stdout: []byte("note")}).Outcome}
-		if d := s.state.DraftOf(s.state.Head("c0")); d.Unheard != (want != "") || d.LastSuperstep != 1 {
+		if d := s.state.WorkingCopyOf(s.state.Head("c0")); d.Unheard != (want != "") || d.LastSuperstep != 1 {
 			t.Errorf("the draft is %+v", d)
 		}
 		s.do(c)
@@ -573,7 +573,7 @@ func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 		"the task submits": func(s *storeIntervalScene) *record.Complete { return s.reportWithMessages(loops.MaxUndelivered + 1) },
 		"it has sent too much": func(s *storeIntervalScene) *record.Complete {
 			c := s.reportIn("c0")
-			c.Status, c.Oversized, c.Cause = record.DraftLost, true, "it has sent too much"
+			c.Status, c.Oversized, c.Cause = record.WorkingCopyLost, true, "it has sent too much"
 			return c
 		},
 	} {
@@ -599,7 +599,7 @@ func TestOtherLossesKeepNoRoundsInTheLog(t *testing.T) {
 		s := newFastPath(t)
 		s.endFastPath(25, record.FastPathEnd{Superstep: 1})
 		c := s.reportIn("c0")
-		c.Status, c.Shortage = record.DraftLost, shortage
+		c.Status, c.Shortage = record.WorkingCopyLost, shortage
 		s.refused(c, record.Stale, "is lost")
 		s.wantFastPathFrom(next)
 	}

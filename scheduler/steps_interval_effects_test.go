@@ -66,7 +66,7 @@ func TestLossTakesBufferedEffectsBack(t *testing.T) {
 	s.do(loopOf(9, false))
 	s.runToRound(5)
 	s.reportAlso("c1", &record.Submit{ID: "mine", Kind: record.Run, Delay: record.Second})
-	s.loseDraft()
+	s.loseWorkingCopy()
 	s.wantSuccess()
 	s.wantNoTask("mine")
 	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
@@ -140,7 +140,7 @@ func TestSubtaskDependsOnACallOfAFastPath(t *testing.T) {
 func TestRoundThatNoStoreIntervalCanKeepIsAnOrdinaryOne(t *testing.T) {
 	for name, change := range map[string]func(*record.Complete){
 		"a wait":                        func(c *record.Complete) { c.Status = record.Blocked },
-		"code that the worker refuses":  func(c *record.Complete) { c.Status, c.Undraftable = record.DraftLost, true },
+		"code that the worker refuses":  func(c *record.Complete) { c.Status, c.Undraftable = record.WorkingCopyLost, true },
 		"a removal before own messages": func(c *record.Complete) { c.Removes, c.Undraftable = true, true },
 	} {
 		t.Run(name, func(t *testing.T) {

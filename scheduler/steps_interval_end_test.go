@@ -56,7 +56,7 @@ func asMachineOfLevel10(c *record.WorkerUp) {
 }
 
 func (s *storeIntervalScene) unstoredOn(worker string) int {
-	return s.state.UnstoredDrafts(s.state.Worker(worker))
+	return s.state.UnstoredWorkingCopies(s.state.Worker(worker))
 }
 
 func (s *storeIntervalScene) wantHolders(want ...string) {
@@ -152,7 +152,7 @@ func TestHoldersLeaveTogether(t *testing.T) {
 			s.drain(id)
 		}
 		s.runToStore()
-		for i, id := range workers { // each leaves as soon as it has reported its own draft
+		for i, id := range workers { // each leaves as soon as it has reported its own working copy
 			before := s.unstoredOn(id)
 			s.runIn(trio[i])
 			if after := s.unstoredOn(id); before != 1 || after != 0 {
@@ -185,7 +185,7 @@ func TestHoldersLeaveOneAfterAnother(t *testing.T) {
 }
 
 // The tasks of the other members wait for the single slot here.
-func TestDrainFindsTheWaitingTasksOfDrafts(t *testing.T) {
+func TestDrainFindsTheWaitingTasksOfWorkingCopies(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.replaceWorker(func(c *record.WorkerUp) { c.Offer.CPUs = 1 })
 		loop := intervalLoop(9, false)
@@ -229,8 +229,8 @@ func TestDrainDoesNotWaitForAPausedLoop(t *testing.T) {
 		}
 		s.do(c)
 		s.drain("w")
-		if drafts := s.unstoredOn("w"); drafts > 0 {
-			t.Errorf("the drain waits for %d drafts", drafts)
+		if workingCopies := s.unstoredOn("w"); workingCopies > 0 {
+			t.Errorf("the drain waits for %d drafts", workingCopies)
 		}
 		s.leave("w")
 		s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(false)})
@@ -291,7 +291,7 @@ func TestFirstTaskOfAStoreIntervalLeavesADrainingWorker(t *testing.T) {
 	})
 }
 
-func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
+func TestWorkerKeepsWorkingCopiesUntilItsEndIsNear(t *testing.T) {
 	type row struct {
 		worker func(*record.WorkerUp)
 		margin int64
@@ -453,7 +453,7 @@ func TestReturnForALackingNamespaceBlamesNoTimeout(t *testing.T) {
 	})
 }
 
-func TestDraftCountsBeforeItsStoreHasATask(t *testing.T) {
+func TestWorkingCopyCountsBeforeItsStoreHasATask(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.drain("w")

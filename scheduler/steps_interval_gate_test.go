@@ -25,7 +25,7 @@ func TestOtherTasksWaitForTheStore(t *testing.T) {
 }
 
 // A handler can write to a namespace that it has not announced, if that line is empty.
-func TestTransactionCannotWriteUnderADraft(t *testing.T) {
+func TestTransactionCannotWriteUnderAWorkingCopy(t *testing.T) {
 	s := newStoreIntervalScene(t)
 	s.do(intervalLoop(9, false))
 	s.runToRound(5)
@@ -54,14 +54,14 @@ func TestStoreIntervalDoesNotBeginBehindAnotherTask(t *testing.T) {
 	})
 }
 
-func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
+func TestTwoLoopsNeverHaveWorkingCopiesOfOneMember(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.do(&record.OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: storeEvery, Task: &record.Submit{Kind: record.Run, Body: []byte("k")}})
 		s.runIn("c0")
 		s.do(intervalLoop(9, false))
 		s.runIn(trio...) // the parts of round 1
 		s.runIn(trio...) // its messages
-		s.runIn("c0")    // it has a draft now, and an empty line
+		s.runIn("c0")    // it has a working copy now, and an empty line
 		s.runIn("slow")  // the other loop could begin a store interval
 		s.runToEnd()
 		s.wantLog("c0", strings.NewReplacer(">", "> k", "m2", "m2 k").Replace(logAfter(9)))
@@ -142,7 +142,7 @@ func (s *storeIntervalScene) deployTo(pattern string) {
 	s.do(deployCommand(pattern, "v1", 0, strings.Fields("A.Step m1 m2 m3 m4 m5 m6 m7 m8 m9")...))
 }
 
-// Each commit after a deployment must come from its code, and the drafts are older.
+// Each commit after a deployment must come from its code, and the working copies are older.
 func TestDeploymentOfAMemberLosesTheStoreInterval(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(s.loopOfMethods(9))

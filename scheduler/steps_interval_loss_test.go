@@ -11,13 +11,13 @@ import (
 )
 
 // The worker compares the store interval and the count too. This is the second check.
-func TestStoreOfAnotherDraftIsALoss(t *testing.T) {
+func TestStoreOfAnotherWorkingCopyIsALoss(t *testing.T) {
 	forEachCase(t, map[string]func(c *record.Complete, earlierStoreInterval uint64){
 		"an earlier stretch with the right count": func(c *record.Complete, earlier uint64) { c.StoreInterval = earlier },
-		"the right stretch with a task too many":  func(c *record.Complete, _ uint64) { c.Draft++ },
+		"the right stretch with a task too many":  func(c *record.Complete, _ uint64) { c.WorkingCopy++ },
 	}, func(_ *testing.T, s *storeIntervalScene, spoil func(*record.Complete, uint64)) {
 		s.beginInRound(5)
-		earlier := s.state.DraftOf(s.state.Head("c0")).StoreInterval
+		earlier := s.state.WorkingCopyOf(s.state.Head("c0")).StoreInterval
 		s.wait(storeEvery)
 		s.runToRound(9)
 		s.runToStore()
@@ -34,7 +34,7 @@ func TestStoreOfAnotherDraftIsALoss(t *testing.T) {
 
 func TestFaultOfTheWorkerIsALoss(t *testing.T) {
 	forEachCase(t, map[string]record.Status{
-		"draft lost": record.DraftLost, "unfit": record.Unfit, "disturbed": record.Disturbed, "elsewhere": record.Elsewhere,
+		"draft lost": record.WorkingCopyLost, "unfit": record.Unfit, "disturbed": record.Disturbed, "elsewhere": record.Elsewhere,
 	}, func(_ *testing.T, s *storeIntervalScene, status record.Status) {
 		s.beginInRound(5)
 		c := s.reportIn("c1")
@@ -62,7 +62,7 @@ func TestLateReportDoesNotDisturbTheRepeatedRound(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		late := s.reportIn("c1")
-		s.loseDraft()
+		s.loseWorkingCopy()
 		s.runToRound(5)
 		s.refused(late, record.Stale, "is not the current one")
 		s.wantSuccess()
@@ -74,7 +74,7 @@ func TestLossLeavesNoResultOfADroppedRound(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.runIn("c1")
-		s.loseDraft()
+		s.loseWorkingCopy()
 		for _, task := range s.state.Finished("", "", 100) {
 			if strings.HasPrefix(task.ID, "l/") && !strings.HasPrefix(task.ID, "l/r1-") {
 				t.Errorf("%s is kept", task.ID)
@@ -89,7 +89,7 @@ func TestLostStoreIntervalIsDroppedInPortions(t *testing.T) {
 		s.beginInRound(5)
 		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
 		s.nextEntry()
-		s.loseDraft()
+		s.loseWorkingCopy()
 		for left := len(trio) - 1; left >= 0; left-- {
 			if x := s.loop(); x.Cells != left || x.State != record.Running || len(s.state.Assigned("w")) > 0 {
 				t.Fatalf("the loop is %+v, want %d parts that do not run", x, left)
@@ -118,7 +118,7 @@ func TestLossBeforeAMemberExists(t *testing.T) {
 		if n := s.state.Namespace("empty"); n != nil {
 			t.Fatalf("the member exists already: %+v", n)
 		}
-		s.loseDraft()
+		s.loseWorkingCopy()
 		s.wantLosses(1, "killed")
 	})
 }
@@ -127,7 +127,7 @@ func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
-		s.loseDraft()
+		s.loseWorkingCopy()
 		s.reload()
 		s.do(&record.SetMemory{})
 		s.nextEntry()
@@ -142,7 +142,7 @@ func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 	})
 }
 
-func TestReportedDraftsAreDroppedInPortions(t *testing.T) {
+func TestReportedWorkingCopiesAreDroppedInPortions(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		large := logDelta(strings.Repeat("x", s.smallPortion()))
@@ -152,7 +152,7 @@ func TestReportedDraftsAreDroppedInPortions(t *testing.T) {
 			c.Delta = large
 			s.do(c)
 		}
-		s.loseDraft()
+		s.loseWorkingCopy()
 		if x := s.loop(); x.RunningRound != 9 {
 			t.Errorf("one entry has dropped both drafts: %+v", x)
 		}
@@ -172,12 +172,12 @@ func TestLoopFailsOnlyWhenItsStoreIntervalIsDropped(t *testing.T) {
 	})
 }
 
-// A worker that ends a task itself, for example at its timeout, need not name the draft.
-func TestFailureWithoutADraftIsNoLoss(t *testing.T) {
+// A worker that ends a task itself, for example at its timeout, need not name the working copy.
+func TestFailureWithoutAWorkingCopyIsNoLoss(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		c := asFailure(s.reportIn("c1"))
-		c.StoreInterval, c.Draft = 0, 0
+		c.StoreInterval, c.WorkingCopy = 0, 0
 		s.do(c)
 		s.wantFailureIn(5)
 		s.wantLosses(0, "")
@@ -302,7 +302,7 @@ func (s *storeIntervalScene) disturb(rnd *rand.Rand) {
 	case choice < 1:
 		s.restartWorker()
 	case choice < 2:
-		delete(s.drafts, trio[rnd.IntN(len(trio))])
+		delete(s.workingCopies, trio[rnd.IntN(len(trio))])
 	case choice < 10:
 		s.reload()
 	case choice < 30 || len(list) == 0:
@@ -328,7 +328,7 @@ func TestDroppedTasksCountAsNoCancellations(t *testing.T) {
 			}
 		}
 		s.beginInRound(3)
-		s.loseDraft()
+		s.loseWorkingCopy()
 		wantCancelled(0, 3)
 		s.runToRound(4)
 		s.do(&record.Cancel{ID: s.state.Head("c1").ID})

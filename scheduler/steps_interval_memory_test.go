@@ -62,9 +62,9 @@ func TestLossesForMemoryBecomeRarer(t *testing.T) {
 	s := newStoreIntervalSceneOfLevel(t, since.HeededShortages)
 	s.do(intervalLoop(40, false))
 	s.runToRound(3)
-	s.reportShortage(record.DraftLost)
+	s.reportShortage(record.WorkingCopyLost)
 	s.wantNextStoreInterval(1+record.RoundsAfterShortage, 1)
-	s.reportShortage(record.DraftLost)
+	s.reportShortage(record.WorkingCopyLost)
 	s.wantNextStoreInterval(1+3*record.RoundsAfterShortage, 2)
 	s.wantSuccess()
 }

@@ -48,7 +48,7 @@ func TestStoreIntervalWaitsForASilentWorker(t *testing.T) {
 	})
 }
 
-// The worker may have run them, and a second attempt would not fit its draft.
+// The worker may have run them, and a second attempt would not fit its working copy.
 func TestSilentWorkerKeepsAllAttemptsOfItsStoreInterval(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)

@@ -205,7 +205,7 @@ func TestLoopWithTheDefaultIntervalHasOrdinaryRoundsInALimitedQueue(t *testing.T
 	})
 }
 
-func TestFullMemoryLetsADraftKeepItsMessages(t *testing.T) {
+func TestFullMemoryLetsAWorkingCopyKeepItsMessages(t *testing.T) {
 	onRequestedStores(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
 		s.do(&record.SetMemory{Bytes: 1 << 40, Node: "n"})

@@ -21,12 +21,12 @@ import (
 // These tests are about the tasks of a store interval, so they keep its rounds in the log. The
 // files steps_sprint*_test.go have the rounds that leave it.
 
-// storeIntervalScene is a scene whose worker keeps drafts. Each part of the loop "l" appends its
-// round to the log of its namespace, and sends that round to the next namespace. Any other task
-// appends its body.
+// storeIntervalScene is a scene whose worker keeps working copies. Each part of the loop "l"
+// appends its round to the log of its namespace, and sends that round to the next namespace. Any
+// other task appends its body.
 type storeIntervalScene struct {
 	*scene
-	drafts         map[string]keptDraft // by namespace
+	workingCopies  map[string]keptWorkingCopy // by namespace
 	incarnation    uint64
 	sendsTo        string // each part also sends to this namespace, unless it is empty
 	mayUseFastPath bool
@@ -41,7 +41,7 @@ func (s *storeIntervalScene) do(c record.Command) {
 	}
 }
 
-type keptDraft struct {
+type keptWorkingCopy struct {
 	storeInterval, epoch, count uint64
 	log                         string
 	fastPathsFrom               uint64 // round
@@ -106,7 +106,7 @@ func (s *storeIntervalScene) worker(id string) *record.WorkerUp {
 
 func (s *storeIntervalScene) restartWorker() {
 	s.incarnation++
-	s.drafts = map[string]keptDraft{}
+	s.workingCopies = map[string]keptWorkingCopy{}
 	s.do(s.worker("w"))
 }
 
@@ -143,12 +143,12 @@ func logAfter(rounds uint64) string {
 // run returns the report of a task.
 func (s *storeIntervalScene) run(t *record.Task) *record.Complete {
 	c := s.logReport(t.ID)
-	d, kept := s.state.DraftOf(t), s.drafts[t.Namespace]
+	d, kept := s.state.WorkingCopyOf(t), s.workingCopies[t.Namespace]
 	if d.Count == 0 {
-		kept = keptDraft{storeInterval: d.StoreInterval, epoch: t.Epoch, log: s.logOf(t.Namespace)}
+		kept = keptWorkingCopy{storeInterval: d.StoreInterval, epoch: t.Epoch, log: s.logOf(t.Namespace)}
 	}
 	if kept.storeInterval != d.StoreInterval || kept.epoch != t.Epoch || kept.count != d.Count {
-		c.Status, c.Delta = record.DraftLost, record.Delta{}
+		c.Status, c.Delta = record.WorkingCopyLost, record.Delta{}
 		return c
 	}
 	switch round, position, _ := s.state.RoundOf(t); {
@@ -172,12 +172,12 @@ func (s *storeIntervalScene) run(t *record.Task) *record.Complete {
 	default:
 		kept.log += " " + string(t.Body)
 	}
-	c.StoreInterval, c.Draft, c.Delta = d.StoreInterval, d.Count, logDelta(kept.log)
+	c.StoreInterval, c.WorkingCopy, c.Delta = d.StoreInterval, d.Count, logDelta(kept.log)
 	if d.StoreInterval != 0 && !d.Stores {
 		c.Delta = record.Delta{}
 	}
 	kept.count++
-	s.drafts[t.Namespace] = kept
+	s.workingCopies[t.Namespace] = kept
 	return c
 }
 
@@ -280,11 +280,11 @@ func (s *storeIntervalScene) failInRound(round uint64) *record.Task {
 	return failed
 }
 
-// loseDraft lets the worker report that it lacks the draft of c0.
-func (s *storeIntervalScene) loseDraft() {
+// loseWorkingCopy lets the worker report that it lacks the working copy of c0.
+func (s *storeIntervalScene) loseWorkingCopy() {
 	s.t.Helper()
 	c := s.reportIn("c0")
-	c.Status, c.Delta, c.Cause = record.DraftLost, record.Delta{}, "killed"
+	c.Status, c.Delta, c.Cause = record.WorkingCopyLost, record.Delta{}, "killed"
 	s.refused(c, record.Stale, "is lost")
 }
 

@@ -46,7 +46,8 @@ func TestStoreBetweenTwoSuperstepsCountsOnlyCompleteRounds(t *testing.T) {
 	})
 }
 
-// storeLargeValue lets a member report its draft, with a value in a chunk that nothing else uses.
+// storeLargeValue lets a member report its working copy, with a value in a chunk that nothing else
+// uses.
 func (s *storeIntervalScene) storeLargeValue(member, value string) {
 	s.t.Helper()
 	s.do(uploadOf(value))
@@ -55,7 +56,7 @@ func (s *storeIntervalScene) storeLargeValue(member, value string) {
 	s.do(c)
 }
 
-func TestReportedDraftKeepsItsChunksUntilTheLastReport(t *testing.T) {
+func TestReportedWorkingCopyKeepsItsChunksUntilTheLastReport(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
 		s.runToStore()

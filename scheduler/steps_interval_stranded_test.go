@@ -26,8 +26,8 @@ func TestLastWorkerLeavesInTheFirstRoundOfAStoreInterval(t *testing.T) {
 				for _, event := range events {
 					event(s)
 				}
-				if drafts := s.unstoredOn("w"); drafts > 0 {
-					t.Fatalf("the worker waits with %d drafts for a round that cannot end", drafts)
+				if workingCopies := s.unstoredOn("w"); workingCopies > 0 {
+					t.Fatalf("the worker waits with %d drafts for a round that cannot end", workingCopies)
 				}
 				s.leave("w")
 				s.restartWorker()
@@ -44,8 +44,8 @@ func TestDrainEndsWhenAnotherHolderIsLost(t *testing.T) {
 		s.drain("w")
 		s.drain("x")
 		s.leave("y")
-		if drafts := s.unstoredOn("w") + s.unstoredOn("x"); drafts > 0 {
-			t.Fatalf("the workers wait with %d drafts for a round that cannot end", drafts)
+		if workingCopies := s.unstoredOn("w") + s.unstoredOn("x"); workingCopies > 0 {
+			t.Fatalf("the workers wait with %d drafts for a round that cannot end", workingCopies)
 		}
 		s.restartWorker()
 		s.wantRepetition("was lost while another one drained")

@@ -50,8 +50,8 @@ func TestFilesEndAStoreInterval(t *testing.T) {
 	s.want(record.OK, "", &record.OpenStep{ID: "l", Group: []string{"plate"}, Rounds: 9, StoreEvery: record.Second, Task: methodCall("", "", "A.Pay", "v1")})
 	for _, c := range []record.Complete{{}, {}, {Files: ManifestOf("frame")}, {}} { // the last one stores
 		task := s.state.Head("plate")
-		d := s.state.DraftOf(task)
-		c.Status, c.StoreInterval, c.Draft = record.Success, d.StoreInterval, d.Count
+		d := s.state.WorkingCopyOf(task)
+		c.Status, c.StoreInterval, c.WorkingCopy = record.Success, d.StoreInterval, d.Count
 		s.report(task.ID, c)
 	}
 	if x := s.state.StepInfo("l", nil); x.Done != 3 || x.RunningRound != 4 {
@@ -92,7 +92,7 @@ func (s *storeIntervalScene) wantInterval(length int64) {
 func (s *storeIntervalScene) loseStoreIntervals(count int) {
 	s.t.Helper()
 	for range count {
-		s.loseDraft()
+		s.loseWorkingCopy()
 		s.runToRound(s.loop().Done + 2)
 	}
 }
@@ -202,7 +202,8 @@ func TestWorkerOfAnEarlierLevelGetsNoTaskOfTheLoop(t *testing.T) {
 	})
 }
 
-// Such a message may need another worker than the one with the draft, or wait for a long time.
+// Such a message may need another worker than the one with the working copy, or wait for a long
+// time.
 func TestUnsuitableMessageWaitsForAStore(t *testing.T) {
 	forEachCase(t, map[string]*record.TaskOptions{
 		"other resources": {Requires: &record.Requirements{Amounts: resources.Amounts{CPUs: 2}}},
@@ -215,7 +216,7 @@ func TestUnsuitableMessageWaitsForAStore(t *testing.T) {
 	})
 }
 
-// The draft is in the process of the methods, and a cell runs in another process.
+// The working copy is in the process of the methods, and a cell runs in another process.
 func TestMessageOfAnotherKindWaitsForAStore(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.do(s.loopOfMethods(9))
@@ -240,7 +241,7 @@ func (s *storeIntervalScene) wantStoreBeforeMessage(options *record.TaskOptions)
 	}
 }
 
-func TestMessageWithTheNeedsOfThePartsRunsOnTheDraft(t *testing.T) {
+func TestMessageWithTheNeedsOfThePartsRunsOnTheWorkingCopy(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		loop := s.loopOfMethods(9) // its messages get the architecture of the program as a need
 		loop.Task.Options.Requires = &record.Requirements{Amounts: resources.Amounts{CPUs: 1}}
@@ -322,7 +323,7 @@ func TestAssignmentsInTheGroupNameThePart(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		wantPart := func(when, namespace string, want bool) {
 			t.Helper()
-			if got := s.state.DraftOf(s.state.Head(namespace)).Cell != nil; got != want {
+			if got := s.state.WorkingCopyOf(s.state.Head(namespace)).Cell != nil; got != want {
 				t.Errorf("%s, the task in %s names the part: %t, want %t", when, namespace, got, want)
 			}
 		}

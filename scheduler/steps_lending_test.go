@@ -31,7 +31,7 @@ func (s *scene) lentIn(namespace string) *api.Work {
 	if message == nil || message.IsPart() {
 		s.t.Fatalf("the first task of %s is %+v", namespace, message)
 	}
-	if err := proto.Unmarshal(s.state.DraftOf(message).Lent, w); err != nil {
+	if err := proto.Unmarshal(s.state.WorkingCopyOf(message).Lent, w); err != nil {
 		s.t.Fatal(err)
 	}
 	return w

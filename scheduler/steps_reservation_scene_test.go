@@ -16,8 +16,8 @@ import (
 const returnAfter = 100 * millisecond
 
 // sharedFarm is a scene with simulated time, whose workers behave like real ones. They divide their
-// slots between lanes, and return those that wait for too long, unless these have a draft. It also
-// plays the leader of the fast path, see steps_reservation_fastpath_test.go.
+// slots between lanes, and return those that wait for too long, unless these have a working copy.
+// It also plays the leader of the fast path, see steps_reservation_fastpath_test.go.
 type sharedFarm struct {
 	*scene
 	arrived, ends map[record.AttemptRef]int64
@@ -125,7 +125,7 @@ func (f *sharedFarm) durationOf(t *record.Task) int64 {
 // runsPart reports whether a task runs the code of a loop.
 func (f *sharedFarm) runsPart(t *record.Task) bool {
 	x := f.state.steps.Of(t)
-	return t.IsPart() && !f.state.DraftOf(t).Stores && !x.OpensFastPath(t) && !x.ReportsFastPath(t)
+	return t.IsPart() && !f.state.WorkingCopyOf(t).Stores && !x.OpensFastPath(t) && !x.ReportsFastPath(t)
 }
 
 func refOf(t *record.Task) record.AttemptRef { return record.AttemptRef{Task: t.ID, Number: t.Attempt} }
@@ -165,7 +165,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 		isFirst := t.Home() == "" || f.state.Head(t.Home()) == t
 		if isFirst && f.arrived[refOf(t)] == 0 {
 			f.arrived[refOf(t)] = f.now
-			d := f.state.DraftOf(t)
+			d := f.state.WorkingCopyOf(t)
 			f.allowances[refOf(t)] = allowance{d.GuestSlots, d.StoreIntervalSlots}
 		}
 		e := entrant{lane: f.laneOf(t), arrived: f.arrived[refOf(t)], asked: t.Requirement().Amounts, task: t}
@@ -216,7 +216,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 	}
 	for _, e := range queue {
 		t := e.task
-		if t == nil || f.state.DraftOf(t).Count > 0 || f.state.steps.Of(t).OpensFastPath(t) {
+		if t == nil || f.state.WorkingCopyOf(t).Count > 0 || f.state.steps.Of(t).OpensFastPath(t) {
 			continue
 		}
 		if isOwed := f.state.steps.StoreIntervalOf(t) == nil && f.allowances[refOf(t)].storeIntervalSlots > 0 && room(t) > 0; isOwed {
@@ -230,9 +230,9 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 
 // success returns the report of a running task.
 func (f *sharedFarm) success(t *record.Task) *record.Complete {
-	d := f.state.DraftOf(t)
+	d := f.state.WorkingCopyOf(t)
 	c := &record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: record.Success, Duration: f.durationOf(t),
-		StoreInterval: d.StoreInterval, Draft: d.Count}
+		StoreInterval: d.StoreInterval, WorkingCopy: d.Count}
 	if n := f.state.namespaces.Get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}

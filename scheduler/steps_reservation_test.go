@@ -225,7 +225,7 @@ func TestSeriesLeavesAKeptSlot(t *testing.T) {
 }
 
 // Tasks that wait on w0 would take each slot before the other loop could.
-func TestDraftsDoNotQueueOnTheAllocationOfAnotherLoop(t *testing.T) {
+func TestWorkingCopiesDoNotQueueOnTheAllocationOfAnotherLoop(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 1, 1)
 	f.openLoop("l", simulation{members: 4, every: hour}, 0)
 	f.run(record.Second)

@@ -245,7 +245,7 @@ func TestLookCostsNoOrdinaryRound(t *testing.T) {
 	s.call("look", "c1")
 	s.runToRound(4)
 	s.wantState("look", record.Succeeded)
-	if d := s.state.DraftOf(s.state.Head("c0")); d.StoreInterval == 0 {
+	if d := s.state.WorkingCopyOf(s.state.Head("c0")); d.StoreInterval == 0 {
 		t.Error("round 4 is an ordinary one")
 	}
 }

@@ -14,9 +14,9 @@ import (
 //	halt ID [cut]                           stop it after its round, or give up that round
 //	rounds ID                               show its progress, see showRounds
 //	seats ID                                show the slots that it keeps
-//	drafts NS ...                           show the drafts that the running tasks of namespaces continue
+//	drafts NS ...                           show the working copies that the running tasks of namespaces continue
 //	complete @NS                            report the first task in the line of a namespace
-//	complete ID [nodraft=CAUSE]             the worker lacks the draft; by default it names the assigned one
+//	complete ID [nodraft=CAUSE]             the worker lacks the working copy; by default it names the assigned one
 func (p *player) loopCommand(id string) record.Command {
 	switch f := p.f; f.words[0] {
 	case "loop":
@@ -62,10 +62,10 @@ func (p *player) showAllocations() (out []string) {
 	return out
 }
 
-func (p *player) showDrafts() (out []string) {
+func (p *player) showWorkingCopies() (out []string) {
 	for _, name := range p.f.words[1:] {
 		t := p.s.Head(name)
-		switch d := p.s.DraftOf(t); {
+		switch d := p.s.WorkingCopyOf(t); {
 		case d.StoreInterval == 0:
 			out = append(out, t.ID+" runs on the committed items")
 		case d.Stores:
@@ -77,13 +77,13 @@ func (p *player) showDrafts() (out []string) {
 	return out
 }
 
-// addDraft lets a report name the draft of its task, or the loss of that draft.
-func (p *player) addDraft(c *record.Complete) {
+// addWorkingCopy lets a report name the working copy of its task, or the loss of that working copy.
+func (p *player) addWorkingCopy(c *record.Complete) {
 	if t := p.s.Task(c.Task); t != nil && t.State == record.Running {
-		d := p.s.DraftOf(t)
-		c.StoreInterval, c.Draft = d.StoreInterval, d.Count
+		d := p.s.WorkingCopyOf(t)
+		c.StoreInterval, c.WorkingCopy = d.StoreInterval, d.Count
 	}
 	if cause := p.f.text("nodraft", ""); cause != "" {
-		c.Status, c.Cause = record.DraftLost, cause
+		c.Status, c.Cause = record.WorkingCopyLost, cause
 	}
 }

@@ -244,7 +244,7 @@ func (p *player) do() (out []string) {
 	case "seats":
 		return p.showAllocations()
 	case "drafts":
-		return p.showDrafts()
+		return p.showWorkingCopies()
 	case "explain":
 		return p.explain()
 	case "reload":
@@ -480,7 +480,7 @@ func (p *player) complete(id string) record.Command {
 	}
 	p.addAccess(c)
 	p.addMessages(c)
-	p.addDraft(c)
+	p.addWorkingCopy(c)
 	for _, w := range f.list("submits") {
 		child, ns, _ := strings.Cut(w, ":")
 		child, job, _ := strings.Cut(child, "@")

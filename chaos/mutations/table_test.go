@@ -59,7 +59,7 @@ var promises = []promise{
 			{"internal/chunk/chunkdir/chunkdir.go", "f.Sync(), f.Close())", "f.Close())"},
 		}},
 		{"hasty-drain", "a worker that drains drops the finished rounds of a loop", test{"replica/internal/sim", "TestPlannedEndsCostNoFinishedRound"}, []edit{
-			{"internal/agent/attempts/drain.go", "return a.draft > 0 && !t.DropsDrafts", "return false"},
+			{"internal/agent/attempts/drain.go", "return a.workingCopy > 0 && !t.DropsWorkingCopies", "return false"},
 		}},
 		{"stale-failure", "a loop that has failed shows its last store", test{"replica/internal/sim", "TestFailureShowsTheRoundBefore"}, []edit{
 			{"scheduler/steps_stretch_failure.go", "c.last, c.setbacks = x.round-1, 0", "c.last, c.setbacks = x.done, 0"},

@@ -10,7 +10,8 @@ import (
 	"farm/localfarm"
 )
 
-// The worker offers 100 MiB. Its GOMEMLIMIT leaves 16 MiB for its cache, and 32 MiB for drafts in its own process.
+// The worker offers 100 MiB. Its GOMEMLIMIT leaves 16 MiB for its cache, and 32 MiB for working
+// copies in its own process.
 func TestStoreIntervalsOnASmallWorker(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()

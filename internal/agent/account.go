@@ -10,8 +10,8 @@ import (
 )
 
 // One account has all the memory that namespaces take on a worker: their processes, the cache, the
-// drafts, and the changes on their way to the farm. Its limit is the worker's --memory. The account
-// has three means, from the mildest to the hardest:
+// working copies, and the changes on their way to the farm. Its limit is the worker's --memory. The
+// account has three means, from the mildest to the hardest:
 //
 //   - It evicts cached variables and idle processes (this file).
 //   - It lets large namespaces take turns to load and to store (accountturns.go).
@@ -20,7 +20,7 @@ import (
 // Only the turns assume the worst. Any task can change all its variables, but most change few. So
 // evictions and refusals follow measurements, and the sizes of the variables that are on their way.
 //
-// The account never ends the process of a draft. It asks the tracker for a store instead.
+// The account never ends the process of a working copy. It asks the tracker for a store instead.
 
 const (
 	// watchInterval is the time between two measurements while a large namespace is loaded or stored.
@@ -42,10 +42,10 @@ type Worth int
 
 // The worths, in ascending order.
 const (
-	Useless       Worth = iota // its namespace or its draft is gone
-	Warm                       // it saves the next task a load
-	AwaitsDraft                // it will keep the next draft of its namespace
-	Irreplaceable              // it keeps a draft, or does other work
+	Useless           Worth = iota // its namespace or its working copy is gone
+	Warm                           // it saves the next task a load
+	AwaitsWorkingCopy              // it will keep the next working copy of its namespace
+	Irreplaceable                  // it keeps a working copy, or does other work
 )
 
 // Process is a process of an executor that can hold a namespace. The agent holds the lock when it calls a method.
@@ -153,7 +153,7 @@ func (g *Agent) transitBytes() (bytes int64) {
 	c := &g.account
 	c.reports = slices.DeleteFunc(c.reports, transit.isOver)
 	for _, t := range c.reports {
-		if !t.attempt.InStoreInterval() { // a draft has no undo
+		if !t.attempt.InStoreInterval() { // a working copy has no undo
 			bytes += t.bytes
 		}
 	}
@@ -283,7 +283,7 @@ func (g *Agent) watch() {
 // trim returns the garbage of the worker's own process to the system, if the account lacks the room
 // for it. The garbage of a node belongs to its --own-memory. The caller must not hold the lock.
 func (g *Agent) trim() {
-	if !g.cfg.Drafts.IsStated || g.cfg.Node != "" {
+	if !g.cfg.WorkingCopies.IsStated || g.cfg.Node != "" {
 		return
 	}
 	g.mu.Lock()

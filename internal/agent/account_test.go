@@ -31,7 +31,7 @@ func (p *sizedProcess) Evict() {
 
 // newAccount returns a worker of 256 MiB. Only the test measures its processes.
 func newAccount() *Agent {
-	g := New(Config{Node: "n", Slots: 2, Drafts: attempts.DraftLimits{Offered: 256 * megabytes, IsStated: true}})
+	g := New(Config{Node: "n", Slots: 2, WorkingCopies: attempts.WorkingCopyLimits{Offered: 256 * megabytes, IsStated: true}})
 	g.account.isWatched = true
 	return g
 }
@@ -66,7 +66,7 @@ func (p *sizedProcess) store(t *testing.T) (hasWaited bool) {
 
 func TestAccountEvictsWhatIsWorthLeast(t *testing.T) {
 	g := newAccount()
-	process, awaiting := g.addProcess(150, Irreplaceable), g.addProcess(100, AwaitsDraft)
+	process, awaiting := g.addProcess(150, Irreplaceable), g.addProcess(100, AwaitsWorkingCopy)
 	small, large, useless := g.addProcess(20, Warm), g.addProcess(60, Warm), g.addProcess(5, Useless)
 	g.evict()
 	if useless.size+large.size > 0 || min(process.size, awaiting.size, small.size) == 0 {

@@ -31,8 +31,8 @@ type claim struct {
 	phase   gcpace.Phase
 	stores  bool // it has begun to store, or waits to
 
-	ticket       uint64 // its place among the waiting attempts; 0 unless it waits
-	awaitsDrafts bool
+	ticket              uint64 // its place among the waiting attempts; 0 unless it waits
+	awaitsWorkingCopies bool
 
 	held     int64 // that the process has measured for its namespace
 	garbage  int64 // that the code of tasks has left in the process
@@ -49,7 +49,7 @@ type claim struct {
 // Claim gives the process to an attempt until Release. held is the memory that the process has measured for the
 // attempt's namespace. The caller must hold the lock.
 func (e *Entry) Claim(a *attempts.Attempt, held int64) {
-	if e == nil || e.isClosed || a.Namespace == nil || e.agent.cfg.Drafts.Offered == 0 {
+	if e == nil || e.isClosed || a.Namespace == nil || e.agent.cfg.WorkingCopies.Offered == 0 {
 		return
 	}
 	e.claim = claim{attempt: a, held: held}
@@ -204,7 +204,7 @@ func (g *Agent) entryOf(a *attempts.Attempt) *Entry {
 // heapGoal leaves the process half of the memory that nobody has planned, and at least what its work needs.
 func (e *Entry) heapGoal() int64 {
 	g := e.agent
-	if !g.cfg.Drafts.IsStated {
+	if !g.cfg.WorkingCopies.IsStated {
 		return math.MaxInt64
 	}
 	goal := max(e.held, e.planned)

@@ -18,17 +18,17 @@ import (
 //
 //   - An attempt that will store waits only for those that are storing, until the leader has their reports.
 //   - Any other attempt also waits for those that run, and for those that have begun to wait earlier.
-//   - An attempt outside a store interval also waits for the store of the drafts that are in its
-//     way. It leaves their loops a slot, and gives up after draftPatience. No attempt in an
-//     interval waits for it meanwhile.
+//   - An attempt outside a store interval also waits for the store of the working copies that are
+//     in its way. It leaves their loops a slot, and gives up after workingCopyPatience. No attempt
+//     in an interval waits for it meanwhile.
 
 const (
 	// turnInterval is the time between two checks of an attempt that waits for its turn.
 	turnInterval = 2 * time.Millisecond
 	// largeChange is the size in bytes of the variables from which their load or store needs a turn.
 	largeChange = 1 << 20
-	// draftPatience is the longest wait for the store of a loop, which can be paused.
-	draftPatience = time.Minute
+	// workingCopyPatience is the longest wait for the store of a loop, which can be paused.
+	workingCopyPatience = time.Minute
 )
 
 // awaitTurn waits until the claim of the entry fits, or until nobody is left who could free memory.
@@ -39,9 +39,9 @@ func (e *Entry) awaitTurn(stop func() bool) {
 	e.ticket = g.account.lastTicket
 	for began := time.Now(); !e.attempt.IsRead(); {
 		isShort := e.isLarge() && g.plannedBytes(e) > g.tracker.Limits.Plan()
-		e.awaitsDrafts = isShort && time.Since(began) < draftPatience && e.mayAwaitDrafts()
+		e.awaitsWorkingCopies = isShort && time.Since(began) < workingCopyPatience && e.mayAwaitWorkingCopies()
 		g.askForStores()
-		if !e.awaitsDrafts && !e.mustLetPass(isShort) {
+		if !e.awaitsWorkingCopies && !e.mustLetPass(isShort) {
 			break
 		}
 		g.mu.Unlock()
@@ -52,7 +52,7 @@ func (e *Entry) awaitTurn(stop func() bool) {
 			break
 		}
 	}
-	e.ticket, e.awaitsDrafts = 0, false
+	e.ticket, e.awaitsWorkingCopies = 0, false
 	g.askForStores()
 }
 
@@ -78,10 +78,11 @@ func (e *Entry) mustLetPass(isShort bool) bool {
 	})
 }
 
-// mayAwaitDrafts reports whether the attempt would fit after a store of the loops, and leaves them a slot.
-func (e *Entry) mayAwaitDrafts() bool {
+// mayAwaitWorkingCopies reports whether the attempt would fit after a store of the loops, and
+// leaves them a slot.
+func (e *Entry) mayAwaitWorkingCopies() bool {
 	g := e.agent
-	if e.attempt.InStoreInterval() || !g.cfg.Drafts.IsStated || !g.tracker.IsCrowdedByDrafts(e.peakBytes()) {
+	if e.attempt.InStoreInterval() || !g.cfg.WorkingCopies.IsStated || !g.tracker.IsCrowdedByWorkingCopies(e.peakBytes()) {
 		return false
 	}
 	waiting := 0
@@ -97,7 +98,7 @@ func (e *Entry) mayAwaitDrafts() bool {
 func (g *Agent) askForStores() {
 	g.tracker.Awaited = 0
 	for _, e := range g.account.busy {
-		if e.awaitsDrafts {
+		if e.awaitsWorkingCopies {
 			g.tracker.Awaited = max(g.tracker.Awaited, e.peakBytes())
 		}
 	}
@@ -146,7 +147,7 @@ func (e *Entry) peakBytes() int64 { return max(e.bytes, e.planned) + e.ownBytes(
 
 // isLarge reports whether the attempt takes turns, and is watched. The memory of the others counts after their end.
 func (e *Entry) isLarge() bool {
-	return e.changing >= largeChange || e.held/2 >= attempts.LargeDraftBytes
+	return e.changing >= largeChange || e.held/2 >= attempts.LargeWorkingCopyBytes
 }
 
 // isConverting reports whether the process decodes or encodes variables, so that it runs no code of the task.

@@ -58,11 +58,11 @@ type Config struct {
 
 	// Chunks transfers large values. If it is nil, reports must not have chunks, and the agent returns
 	// attempts in namespaces with large values.
-	Chunks     ChunkStore
-	GetChunks  transfer.Get // lets Download work without Chunks; can be nil
-	ItemBytes  uint64       // greatest size of one large value of a namespace
-	CacheBytes int64        // memory for namespaces; if it is full, unused ones are removed
-	Drafts     attempts.DraftLimits
+	Chunks        ChunkStore
+	GetChunks     transfer.Get // lets Download work without Chunks; can be nil
+	ItemBytes     uint64       // greatest size of one large value of a namespace
+	CacheBytes    int64        // memory for namespaces; if it is full, unused ones are removed
+	WorkingCopies attempts.WorkingCopyLimits
 }
 
 // Agent receives attempts from the leader and passes them to its executors. Create it with New.
@@ -128,7 +128,7 @@ func New(cfg Config) *Agent {
 	g.attach, g.products = refuseToAttach, newProductCache()
 	g.tracker = attempts.New(g.outbox, cfg.Slots)
 	g.bookings = newBookings(cfg.Offers, cfg.Slots)
-	g.tracker.Limits = cfg.Drafts
+	g.tracker.Limits = cfg.WorkingCopies
 	g.tracker.NoChunks = cfg.Chunks == nil
 	g.booked = map[kinds.Name]attempts.BookedUse{}
 	g.absence.since = time.Now()
@@ -202,7 +202,7 @@ func (g *Agent) Run(ctx context.Context) error {
 	select {
 	case err := <-disconnected:
 		g.beginDrain()
-		g.dropDrafts()
+		g.dropWorkingCopies()
 		g.endPatience()
 		g.interrupt(LeaderLost)
 		g.discardRunning()
@@ -241,7 +241,7 @@ func (g *Agent) tick(now time.Time) {
 	}
 	g.returnPooled(now)
 	g.review()
-	if idle := g.tracker.TakeIdleDrafts(now); idle != nil {
+	if idle := g.tracker.TakeIdleWorkingCopies(now); idle != nil {
 		g.outbox.Add(func(m *api.FromWorker) { m.IdleDrafts = idle })
 	}
 	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
@@ -256,15 +256,15 @@ func (g *Agent) tick(now time.Time) {
 
 // Stats contains the figures of an agent at one moment.
 type Stats struct {
-	Connected      bool
-	Running        int    // running attempts
-	Withheld       int    // slots that executors occupy without an attempt
-	Waiting        int    // attempts that have not started
-	Unsettled      int    // reported attempts without an answer of the leader
-	Returned       uint64 // attempts that were returned since New
-	Namespaces     int    // namespaces in memory
-	NamespaceBytes int64  // their estimated memory, in bytes
-	HasDrafts      bool   // a loop has rounds here that are not stored
+	Connected        bool
+	Running          int    // running attempts
+	Withheld         int    // slots that executors occupy without an attempt
+	Waiting          int    // attempts that have not started
+	Unsettled        int    // reported attempts without an answer of the leader
+	Returned         uint64 // attempts that were returned since New
+	Namespaces       int    // namespaces in memory
+	NamespaceBytes   int64  // their estimated memory, in bytes
+	HasWorkingCopies bool   // a loop has rounds here that are not stored
 }
 
 // Stats returns the current figures. The caller must hold the lock.
@@ -272,5 +272,5 @@ func (g *Agent) Stats() Stats {
 	t := g.tracker
 	return Stats{Connected: g.connected, Running: g.running, Withheld: g.withheld, Waiting: t.Count(attempts.Waiting),
 		Unsettled: t.Count(attempts.Reported), Returned: t.Returned, Namespaces: t.CountNamespaces(), NamespaceBytes: t.MemoryBytes,
-		HasDrafts: t.HasDrafts()}
+		HasWorkingCopies: t.HasWorkingCopies()}
 }

@@ -55,15 +55,15 @@ func DescribeShortage(err error) string {
 	return ""
 }
 
-// DraftShortage is like DescribeShortage, for api.Complete.Shortage.
-func (g *Agent) DraftShortage(err error) string {
+// WorkingCopyShortage is like DescribeShortage, for api.Complete.Shortage.
+func (g *Agent) WorkingCopyShortage(err error) string {
 	e, isRefusal := errors.AsType[*headroom.Error](err)
 	_, isOversized := errors.AsType[oversized](err)
 	switch {
 	case isOversized:
 		return e.Reason
 	case isRefusal:
-		return "the variables do not fit into " + g.cfg.Drafts.OwnSetting + " (" + e.Reason + ")"
+		return "the variables do not fit into " + g.cfg.WorkingCopies.OwnSetting + " (" + e.Reason + ")"
 	}
 	return ""
 }

@@ -15,10 +15,11 @@
 // Attempts never wait for the leader. The agent keeps reports until the leader answers, and drops output
 // and progress that it cannot send.
 //
-// A bundle of up to 32 KiB travels in its report, and upload.go sends larger values before it. Small uploads share
-// requests, and do not wait for a large upload. A stopping agent waits briefly for a leader, and returns the attempts
-// that it cannot finish (drain.go). The leader ends the stream when these returns are committed. A drain also waits
-// until the loops have stored the worker's drafts, and runs their tasks meanwhile.
+// A bundle of up to 32 KiB travels in its report, and upload.go sends larger values before it.
+// Small uploads share requests, and do not wait for a large upload. A stopping agent waits briefly
+// for a leader, and returns the attempts that it cannot finish (drain.go). The leader ends the
+// stream when these returns are committed. A drain also waits until the loops have stored the
+// worker's working copies, and runs their tasks meanwhile.
 //
 // # Checkpoints
 //

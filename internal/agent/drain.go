@@ -15,15 +15,16 @@ const leaderTimeout = 2 * time.Second
 // HandOverTime is the longest time that Run needs after Config.DrainTimeout and Config.Grace.
 const HandOverTime = leaderTimeout + settleTimeout + finalSendTimeout
 
-// drain returns the waiting attempts, and lets the running ones and their uploads finish within the timeout.
-// Loops have the same time to store the drafts. Then it returns the rest, and waits until the leader has the reports.
+// drain returns the waiting attempts, and lets the running ones and their uploads finish within the
+// timeout. Loops have the same time to store the working copies. Then it returns the rest, and
+// waits until the leader has the reports.
 func (g *Agent) drain(timeout time.Duration) {
 	g.mu.Lock()
 	g.drainEnds = time.Now().Add(timeout)
 	g.mu.Unlock()
 	g.beginDrain()
-	isDone := g.waitWithinDrain(func() bool { return g.idle() && !g.tracker.HasDrafts() })
-	g.dropDrafts()
+	isDone := g.waitWithinDrain(func() bool { return g.idle() && !g.tracker.HasWorkingCopies() })
+	g.dropWorkingCopies()
 	if !isDone {
 		g.interrupt(DrainOver)
 	}
@@ -74,12 +75,13 @@ func (g *Agent) beginDrain() {
 	g.ReturnWaiting()
 }
 
-// dropDrafts makes a draining agent return the attempts that continue its drafts too.
-func (g *Agent) dropDrafts() {
+// dropWorkingCopies makes a draining agent return the attempts that continue its working copies
+// too.
+func (g *Agent) dropWorkingCopies() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.tracker.DropsDrafts = true
-	if g.tracker.HasDrafts() {
+	g.tracker.DropsWorkingCopies = true
+	if g.tracker.HasWorkingCopies() {
 		g.cfg.Log.Warn("this worker ends before a loop has stored its rounds; a longer --drain-timeout, or a drain before the stop, keeps them")
 	}
 }

@@ -11,18 +11,19 @@ import (
 
 // inStoreInterval returns the assignment of the task of a store interval that follows so many
 // others.
-func inStoreInterval(task string, draft uint64, stores bool) *api.Instruction {
-	i := inNamespace(assign(task, "x"), draft+1)
-	i.GetAssign().Step = &api.StepPlace{Stretch: 7, Draft: draft, Stores: stores}
+func inStoreInterval(task string, workingCopy uint64, stores bool) *api.Instruction {
+	i := inNamespace(assign(task, "x"), workingCopy+1)
+	i.GetAssign().Step = &api.StepPlace{Stretch: 7, Draft: workingCopy, Stores: stores}
 	return i
 }
 
-// drainWithDraft returns an agent that has a draft and no attempt, and has begun to drain.
-func drainWithDraft(t *testing.T) (*rig, *stream) {
+// drainWithWorkingCopy returns an agent that has a working copy and no attempt, and has begun to
+// drain.
+func drainWithWorkingCopy(t *testing.T) (*rig, *stream) {
 	return drainAfter(t, inStoreInterval("part", 0, false))
 }
 
-// drainAfter is drainWithDraft for a given assignment of the task "part".
+// drainAfter is drainWithWorkingCopy for a given assignment of the task "part".
 func drainAfter(t *testing.T, part *api.Instruction) (*rig, *stream) {
 	r := newRig(t, func(c *Config) { c.DrainTimeout, c.CacheBytes = time.Hour, 1<<20 })
 	s := r.run(r.manual("x"))
@@ -45,9 +46,9 @@ func (r *rig) wantRunning(why string) {
 	}
 }
 
-func TestDrainRunsTheTasksOfADraftUntilItsStore(t *testing.T) {
+func TestDrainRunsTheTasksOfAWorkingCopyUntilItsStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, s := drainWithDraft(t)
+		r, s := drainWithWorkingCopy(t)
 		r.wantRunning("it has a draft")
 		s.say(assign("new", "x"), inStoreInterval("first", 1, false), inStoreInterval("second", 2, false))
 		s.awaitReturns("new")
@@ -69,9 +70,9 @@ func TestDrainRunsTheTasksOfADraftUntilItsStore(t *testing.T) {
 	})
 }
 
-func TestDrainEndsWithADroppedDraft(t *testing.T) {
+func TestDrainEndsWithADroppedWorkingCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, s := drainWithDraft(t)
+		r, s := drainWithWorkingCopy(t)
 		s.say(&api.Instruction{Do: &api.Instruction_Forget{Forget: "n"}})
 		if err := soon(t, r.ended); err != nil {
 			t.Error(err)
@@ -79,9 +80,9 @@ func TestDrainEndsWithADroppedDraft(t *testing.T) {
 	})
 }
 
-func TestDraftDoesNotProlongADrain(t *testing.T) {
+func TestWorkingCopyDoesNotProlongADrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, s := drainWithDraft(t)
+		r, s := drainWithWorkingCopy(t)
 		r.do(func() { r.Withhold(1) })
 		s.say(inStoreInterval("waiting", 1, false))
 		time.Sleep(time.Hour)

@@ -24,10 +24,10 @@ func (e attaching) Attach(subtasks []*api.Submit, _ int) ([]chunk.Chunk, error) 
 	return nil, nil
 }
 
-func onFastPath(task string, draft uint64, place *api.StepPlace) *api.Instruction {
-	i := inStoreInterval(task, draft, false)
+func onFastPath(task string, workingCopy uint64, place *api.StepPlace) *api.Instruction {
+	i := inStoreInterval(task, workingCopy, false)
 	place.Round, place.Group = 1, []string{i.GetAssign().Namespace}
-	place.Stretch, place.Draft = 7, draft
+	place.Stretch, place.Draft = 7, workingCopy
 	i.GetAssign().Step = place
 	return i
 }

@@ -42,7 +42,7 @@ func (g *Agent) SetBookedUse(kind kinds.Name, use attempts.BookedUse) {
 	g.booked[kind] = use
 	sum.Foreign += use.Foreign - old.Foreign
 	sum.Rounds += use.Rounds - old.Rounds
-	if use.Foreign > old.Foreign { // drafts may have to make room
+	if use.Foreign > old.Foreign { // working copies may have to make room
 		g.Dispatch()
 	}
 }
@@ -70,7 +70,8 @@ func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCol
 // lock.
 func (g *Agent) HasRoomForStatefulProcess() bool { return g.tracker.HasRoomForStatefulProcess() }
 
-// followLoan adapts the memory limit of the process to the loan for drafts. The caller must hold the lock.
+// followLoan adapts the memory limit of the process to the loan for working copies. The caller must
+// hold the lock.
 func (g *Agent) followLoan() {
 	if loan := g.tracker.Loan(); loan != g.loan {
 		memory.Borrow(loan - g.loan)

@@ -18,7 +18,7 @@ func (c *child) Worth() agent.Worth {
 	case c.namespace == nil || c.namespace.Items == nil:
 		return agent.Useless
 	case c.servesStoreIntervals():
-		return agent.AwaitsDraft
+		return agent.AwaitsWorkingCopy
 	}
 	return agent.Warm
 }

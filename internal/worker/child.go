@@ -167,8 +167,8 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		}
 		resp.allocated = gauge.End()
 		resp.held = gauge.Held()
-		hasLoadedDraft := resp.keeps && len(req.delta.Put) > 0
-		tidies := hasLoadedDraft || req.kind == encodeDraft
+		hasLoadedWorkingCopy := resp.keeps && len(req.delta.Put) > 0
+		tidies := hasLoadedWorkingCopy || req.kind == encodeWorkingCopy
 		if err := c.respond(resp); err != nil {
 			return exitOrphan
 		}

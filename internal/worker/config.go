@@ -34,17 +34,19 @@ const (
 // items in the worker, and its items and values in a child, and garbage can double all three.
 const memoryPerCachedByte = 6
 
-// These numbers divide the memory limit of the Go runtime to give the greatest defaults of Limits.CacheBytes and Limits.UnsettledBytes,
-// and the memory for drafts in the worker's own process.
+// These numbers divide the memory limit of the Go runtime to give the greatest defaults of
+// Limits.CacheBytes and Limits.UnsettledBytes, and the memory for working copies in the worker's
+// own process.
 const (
-	cachePart     = 4
-	unsettledPart = 4
-	draftsPart    = 2
+	cachePart         = 4
+	unsettledPart     = 4
+	workingCopiesPart = 2
 )
 
-// draftsPartOfMachine limits the loan of a worker with --own-memory. The drafts in its own process can
-// take a third of the machine's memory. draftsPart gives the same limit to a worker without that flag.
-const draftsPartOfMachine = 3
+// workingCopiesPartOfMachine limits the loan of a worker with --own-memory. The working copies in
+// its own process can take a third of the machine's memory. workingCopiesPart gives the same limit
+// to a worker without that flag.
+const workingCopiesPartOfMachine = 3
 
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
@@ -127,9 +129,9 @@ type Setup struct {
 	// change at most 1 MiB, and the worker returns attempts in namespaces with large
 	// values.
 	Parts Parts
-	// MaxChildren is the maximum number of child processes. Each one uses 20 to 30 MB. The
-	// default is 4 per slot, and at least 16. If it is lower than Slots, Slots applies. The large
-	// drafts of loops can have further processes.
+	// MaxChildren is the maximum number of child processes. Each one uses 20 to 30 MB. The default
+	// is 4 per slot, and at least 16. If it is lower than Slots, Slots applies. The large working
+	// copies of loops can have further processes.
 	MaxChildren int
 	// Command is the command that starts a child, with an absolute path. Default: this
 	// executable. Its main function must call Child first, and it must be the same build as
@@ -147,9 +149,10 @@ func (c Setup) offer() offer.Offer {
 	return offer.Offer{CPUs: c.CPUs, Memory: c.Memory, Units: c.Resources}
 }
 
-// draftLimits returns the memory for drafts. A worker that offers none plans with that of its machine.
-func (c Setup) draftLimits() attempts.DraftLimits {
-	l := attempts.DraftLimits{Offered: c.Memory, IsStated: c.LimitsMemory && c.Memory > 0, Own: memory.PartOfLimit(draftsPart)}
+// workingCopyLimits returns the memory for working copies. A worker that offers none plans with
+// that of its machine.
+func (c Setup) workingCopyLimits() attempts.WorkingCopyLimits {
+	l := attempts.WorkingCopyLimits{Offered: c.Memory, IsStated: c.LimitsMemory && c.Memory > 0, Own: memory.PartOfLimit(workingCopiesPart)}
 	if l.Offered == 0 {
 		l.Offered = offer.Detect().Memory
 	}
@@ -159,7 +162,7 @@ func (c Setup) draftLimits() attempts.DraftLimits {
 	case source == offer.OwnSource:
 		l.OwnSetting = "its " + source
 		if machine := offer.Detect(); c.Memory > 0 {
-			l.AllowLoan(machine.Memory/draftsPartOfMachine, memoryOfProcess(machine.MemorySource))
+			l.AllowLoan(machine.Memory/workingCopiesPartOfMachine, memoryOfProcess(machine.MemorySource))
 		}
 	default:
 		l.OwnSetting = memoryOfProcess(source)
@@ -210,15 +213,15 @@ func (c Setup) withDefaults() (Setup, error) {
 
 // Stats contains the figures of a worker at one moment.
 type Stats struct {
-	Connected      bool
-	Running        int   // running attempts
-	Waiting        int   // attempts that have not started
-	Unsettled      int   // reported attempts without an answer of the leader
-	Namespaces     int   // namespaces in memory
-	NamespaceBytes int64 // their estimated memory, in bytes
-	HasDrafts      bool  // a loop has rounds here that are not stored
-	Children       int   // child processes
-	IdleChildren   int   // child processes without an attempt
+	Connected        bool
+	Running          int   // running attempts
+	Waiting          int   // attempts that have not started
+	Unsettled        int   // reported attempts without an answer of the leader
+	Namespaces       int   // namespaces in memory
+	NamespaceBytes   int64 // their estimated memory, in bytes
+	HasWorkingCopies bool  // a loop has rounds here that are not stored
+	Children         int   // child processes
+	IdleChildren     int   // child processes without an attempt
 	// Isolation is the level of the children's confinement: "full", or the measures that
 	// the system lacks, such as "no landlock, no seccomp". It is empty before the first
 	// child has started.

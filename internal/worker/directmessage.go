@@ -92,7 +92,7 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 			break
 		}
 		req.task, req.call, req.inputs, req.encoded, req.omitted = l.task, l.call, l.inputs, l.encoded, nil
-		req.mayKeep = req.mayKeep && len(resp.delta.Put) == 0 // a response has items or leaves a draft, but not both
+		req.mayKeep = req.mayKeep && len(resp.delta.Put) == 0 // a response has items or leaves a working copy, but not both
 		e.nextDirectMessage()
 		next := e.answer(ctx, req)
 		if next.failure != nil && next.failure.Kind == outcome.Incomplete { // the worker would repeat all direct messages

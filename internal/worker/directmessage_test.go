@@ -51,7 +51,7 @@ func TestFurtherDirectMessagesEqualSingleOnes(t *testing.T) {
 				t.Errorf("%s, keeping %v: %d of %d further letters have begun", engine, mayKeep, req.announced, len(req.further))
 			}
 		}
-		add(e.run(t.Context(), &request{kind: encodeDraft, namespace: "s"}))
+		add(e.run(t.Context(), &request{kind: encodeWorkingCopy, namespace: "s"}))
 		return got
 	}
 	for _, engine := range namespace.Engines() {

@@ -20,8 +20,8 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if a.MustCheckCode() {
 		a.NeedsStores = namespace.NeedsStores(a.Namespace.Items, a.Work.GetSource(), a.KeepsCheckpoints())
 	}
-	if a.NeedsStores && a.InStoreInterval() { // a wait would undo its changes, and with them the draft
-		return &childless{executor: e, err: runner.DraftLost("the code of the namespace can wait, save checkpoints or import namespaces")}
+	if a.NeedsStores && a.InStoreInterval() { // a wait would undo its changes, and with them the working copy
+		return &childless{executor: e, err: runner.WorkingCopyLost("the code of the namespace can wait, save checkpoints or import namespaces")}
 	}
 	if a.StatefulProcess() != nil {
 		return e.prepareInStatefulProcess(a)
@@ -150,7 +150,7 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 func (c *child) Start(a *attempts.Attempt) {
 	e := c.executor
 	e.Begin(&c.attempt, a, c)
-	req := c.newDraftRequest()
+	req := c.newWorkingCopyRequest()
 	if a.Namespace == nil {
 		c.namespace = nil
 		req.mode = loadAll
@@ -176,7 +176,7 @@ func (c *child) Start(a *attempts.Attempt) {
 		cr.namespaceBytes = ns.ItemBytes
 		if len(ns.Large) > 0 {
 			cr.bases = maps.Clone(ns.Large)
-			req.mayPatch = req.kind != encodeDraft || hasChunks(ns.Large)
+			req.mayPatch = req.kind != encodeWorkingCopy || hasChunks(ns.Large)
 			req.listOmitted(ns.Large)
 		}
 	}

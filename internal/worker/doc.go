@@ -31,7 +31,7 @@
 // goroutines or much memory behind.
 //
 // In a store interval of a loop, a child can keep its changes without encoding them. It then serves
-// only the next task of that draft (draft.go).
+// only the next task of that working copy (workingcopy.go).
 //
 // The memory limit and the number of processors belong to the attempt, not to its child (memory.go). Each
 // report has the processor time and the peak memory of its attempt (usage.go).

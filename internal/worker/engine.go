@@ -94,7 +94,7 @@ func (e *liveEngine) update(d delta) error {
 func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	e.current.ctx, e.current.request, e.current.whole = ctx, req, nil
 	resp := e.answerAll(ctx, req)
-	resp.whole, resp.keeps = e.current.whole, e.namespace.HasDraft()
+	resp.whole, resp.keeps = e.current.whole, e.namespace.HasWorkingCopy()
 	return resp
 }
 
@@ -118,8 +118,8 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		return checkJobCode(req.value)
 	case bindFields:
 		return bindReceiver(req.items, req.value)
-	case encodeDraft:
-		return e.encodeDraft(ctx, req)
+	case encodeWorkingCopy:
+		return e.encodeWorkingCopy(ctx, req)
 	}
 	if req.set != "" {
 		return e.setVariable(ctx, req)
@@ -302,7 +302,7 @@ func rerunResponse(req *request, err error) *response {
 		return &response{failure: &outcome.Failure{Kind: outcome.Wait}}
 	}
 	f := &outcome.Failure{Kind: outcome.Incomplete, Message: err.Error()}
-	if errors.Is(err, live.ErrDraft) {
+	if errors.Is(err, live.ErrWorkingCopy) {
 		return &response{failure: f, mustEncode: true}
 	}
 	if e, ok := errors.AsType[*namespace.MissingValuesError](err); ok {

@@ -254,14 +254,15 @@ func (e *cellExecutor) retireIdleIfFull() {
 	}
 }
 
-// retireSurplus ends a child whose further place has ended with its draft. The caller must hold the lock.
+// retireSurplus ends a child whose further place has ended with its working copy. The caller must
+// hold the lock.
 func (e *cellExecutor) retireSurplus() {
 	if len(e.children) > e.maxChildren() {
 		e.retireIdle()
 	}
 }
 
-// retireIdle ends an idle child that keeps no draft, if there is one.
+// retireIdle ends an idle child that keeps no working copy, if there is one.
 func (e *cellExecutor) retireIdle() {
 	i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.servesStoreIntervals() })
 	if i < 0 {

@@ -7,8 +7,8 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// childless is the execution of a cell for which no child can start, or whose child with the draft has ended. It
-// only reports that fault.
+// childless is the execution of a cell for which no child can start, or whose child with the
+// working copy has ended. It only reports that fault.
 type childless struct {
 	executor *cellExecutor
 	err      error

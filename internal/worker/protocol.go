@@ -80,15 +80,16 @@ const (
 	loadDelta                   // apply request.delta to the content that the child holds
 )
 
-// requestKind selects the work of a child. All kinds but runAttempt and encodeDraft leave its namespace alone.
+// requestKind selects the work of a child. All kinds but runAttempt and encodeWorkingCopy leave its
+// namespace alone.
 type requestKind byte
 
 const (
-	runAttempt   requestKind = iota
-	checkSubtask             // check source and call, see sourcecheck.go
-	checkJob                 // answer the api.CheckCode in value, see codecheck.go
-	bindFields               // bind the schema.Receiver in value to items, see methods.go
-	encodeDraft              // respond with the changes that the child has kept, see draft.go
+	runAttempt        requestKind = iota
+	checkSubtask                  // check source and call, see sourcecheck.go
+	checkJob                      // answer the api.CheckCode in value, see codecheck.go
+	bindFields                    // bind the schema.Receiver in value to items, see methods.go
+	encodeWorkingCopy             // respond with the changes that the child has kept, see workingcopy.go
 )
 
 // request asks a child to run an attempt, or to check code.
@@ -101,7 +102,7 @@ type request struct {
 
 	mayPatch    bool // the worker has the large items of the namespace, see patches.go
 	omitsJSON   bool // as in changes.Storing
-	mayKeep     bool // the changes can stay in the engine, see draft.go
+	mayKeep     bool // the changes can stay in the engine, see workingcopy.go
 	mustCollect bool // if they do, the child collects its garbage, see attempts.Tracker.MustCollect
 
 	receivers []string // as in api.Assign

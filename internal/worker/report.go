@@ -34,7 +34,7 @@ const cellSubject = "the cell"
 func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	a := cr.attempt
 	var report attempts.Report
-	hasEncoded := cr.request.kind == encodeDraft && succeededInChild(res) && !res.exceeded
+	hasEncoded := cr.request.kind == encodeWorkingCopy && succeededInChild(res) && !res.exceeded
 	if hasEncoded {
 		report.Changes, a.Reserved = res.response.changes(cr), res.response.reservedBytes
 		report.Changes.SplitLarge()

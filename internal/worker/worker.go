@@ -55,7 +55,7 @@ func New(cfg Setup) (*Worker, error) {
 		Echo: cfg.Fatal != nil, Fatal: cfg.Fatal,
 		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
 	c.Patience, c.Offers, c.Host = l.Patience, cfg.offer(), hostHash()
-	c.Drafts = cfg.draftLimits()
+	c.WorkingCopies = cfg.workingCopyLimits()
 	c.Has = slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.capabilities())))
 	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for worker machines
 		for level := uint64(firstAnnouncedLevel); level <= lastAnnouncedLevel; level++ {
@@ -95,7 +95,7 @@ func (w *Worker) Stats() Stats {
 	defer w.agent.Unlock()
 	s, g := w.cells.stats, w.agent.Stats()
 	s.Connected, s.Running, s.Waiting, s.Unsettled, s.Returned = g.Connected, g.Running, g.Waiting, g.Unsettled, g.Returned
-	s.Namespaces, s.NamespaceBytes, s.HasDrafts = g.Namespaces, g.NamespaceBytes, g.HasDrafts
+	s.Namespaces, s.NamespaceBytes, s.HasWorkingCopies = g.Namespaces, g.NamespaceBytes, g.HasWorkingCopies
 	s.Isolation = w.cells.isolation
 	s.Children = len(w.cells.children)
 	for _, c := range w.cells.children {

@@ -36,7 +36,7 @@ func MarkDefaultFiles(s *scheduler.State, c *record.Complete, space uint64) {
 		return
 	}
 	var work api.Work
-	if proto.Unmarshal(slices.Concat(s.DraftOf(t).Lent, t.ReadBody()), &work) == nil && !work.KeepFiles {
+	if proto.Unmarshal(slices.Concat(s.WorkingCopyOf(t).Lent, t.ReadBody()), &work) == nil && !work.KeepFiles {
 		c.DefaultSpace = space
 	}
 }

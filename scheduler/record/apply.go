@@ -62,7 +62,7 @@ const (
 	StopTask                               // Task is running and must stop: tell Worker
 	Revoked                                // Task's attempt was revoked: tell Worker
 	ReportAccepted                         // Task's report was accepted: tell Worker
-	NamespaceRemoved                       // the namespace was removed, or its draft was dropped: workers must forget their copies
+	NamespaceRemoved                       // the namespace was removed, or its working copy was dropped: workers must forget their copies
 	JobEnded                               // Job became final: answer its waiting clients
 	WorkerDismissed                        // the token of Worker has ended, so the worker was removed: end its session
 	Resumed                                // Task's lost attempt continues on Worker, which has returned

@@ -181,9 +181,9 @@ const (
 	Disturbed Status = 34
 	// Elsewhere means that the worker does not see the folder that the task needs, see workers/cooldown.go.
 	Elsewhere Status = 35
-	// DraftLost means that the worker lacks the draft on which the task must run. It needs feature
-	// level 10, see scheduler/loop_interval.go.
-	DraftLost Status = 36
+	// WorkingCopyLost means that the worker lacks the working copy on which the task must run. It
+	// needs feature level 10, see scheduler/loop_interval.go.
+	WorkingCopyLost Status = 36
 )
 
 func (s Status) Known(level uint64) bool {
@@ -254,9 +254,9 @@ type Complete struct {
 	Replies []string
 	// VotesToStop asks the loop of a task that succeeds to end after this round. It needs feature level 9.
 	VotesToStop bool
-	// StoreInterval and Draft name the draft on which a task has succeeded, as in the type Draft.
-	// They need feature level 10, unless StoreInterval is 0.
-	StoreInterval, Draft uint64
+	// StoreInterval and WorkingCopy name the working copy on which a task has succeeded, as in the
+	// type WorkingCopy. They need feature level 10, unless StoreInterval is 0.
+	StoreInterval, WorkingCopy uint64
 	// Shortage is empty unless the worker has too little memory for the store intervals of the
 	// task's loop. The text tells the user the size, the limit and the setting. A shortage needs
 	// feature level 11.
@@ -264,8 +264,8 @@ type Complete struct {
 	// Notes has the outcomes of a member's calls in the last superstep of a fast-path run, see
 	// FastPathEnd.Unheard. It needs feature level 11, unless it is empty.
 	Notes [][]byte
-	// Oversized means with DraftLost that the report of a fast-path run would not fit into the log.
-	// It needs feature level 11.
+	// Oversized means with WorkingCopyLost that the report of a fast-path run would not fit into
+	// the log. It needs feature level 11.
 	Oversized bool
 	// Undraftable means that the task has done, or could do, what a store interval cannot keep: its
 	// code can wait or import namespaces, it has saved a checkpoint, or its namespace has sent
@@ -885,7 +885,7 @@ const (
 	extYield        = 9  // Complete.Yield
 	extStep         = 10 // Submit.Step
 	extVote         = 11 // Complete.VotesToStop
-	extDraft        = 12 // Complete.StoreInterval and Complete.Draft
+	extWorkingCopy  = 12 // Complete.StoreInterval and Complete.WorkingCopy
 	extStoreEvery   = 13 // OpenStep.StoreEvery
 	extShortage     = 16 // Complete.Shortage
 	extNotes        = 20 // Complete.Notes
@@ -1033,7 +1033,7 @@ func (c *Complete) appendExtension(b []byte) []byte {
 		w.put(extVote, nil)
 	}
 	if c.StoreInterval != 0 {
-		w.put(extDraft, wire.AppendUint(wire.AppendUint(nil, c.StoreInterval), c.Draft))
+		w.put(extWorkingCopy, wire.AppendUint(wire.AppendUint(nil, c.StoreInterval), c.WorkingCopy))
 	}
 	if c.Shortage != "" {
 		w.put(extShortage, wire.AppendString(nil, c.Shortage))
@@ -1063,8 +1063,8 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 		c.Yield = readYield(value)
 	case extVote:
 		c.VotesToStop = true
-	case extDraft:
-		c.StoreInterval, c.Draft = value.Uint(), value.Uint()
+	case extWorkingCopy:
+		c.StoreInterval, c.WorkingCopy = value.Uint(), value.Uint()
 		return c.StoreInterval != 0
 	case extShortage:
 		c.Shortage = value.String()

@@ -16,9 +16,11 @@ const DefaultDrainTimeout = 10 * Second
 const DrainingVersion = 120
 
 const (
-	// EndMargin is the time before the known end of a worker from which it gets no draft, however short the rounds are.
+	// EndMargin is the time before the known end of a worker from which it gets no working copy,
+	// however short the rounds are.
 	EndMargin = 3 * Second
-	// EarlyEndMargin replaces EndMargin for a worker that drops its drafts when it begins to drain.
+	// EarlyEndMargin replaces EndMargin for a worker that drops its working copies when it begins
+	// to drain.
 	EarlyEndMargin = 30 * Second
 	// PaceFactor is the factor by which the next round and the store may be slower than the last ones.
 	PaceFactor = 2
@@ -64,7 +66,7 @@ func (p *LoopPace) StopClock(now int64, estimates ...*int64) {
 	p.Since = 0
 }
 
-// WaitsForStores reports whether a worker that stops keeps running the tasks of its drafts.
+// WaitsForStores reports whether a worker that stops keeps running the tasks of its working copies.
 func (w *Worker) WaitsForStores(level uint64) bool {
 	return level >= since.PlannedEnds && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.PlannedEnds)))
 }
@@ -87,9 +89,9 @@ func (c *StoreLoops) AppendTo(b []byte) []byte {
 type NeededStores struct {
 	Loops []string // for StoreLoops; empty if the command concerns no loop with store intervals
 
-	// Awaited names one of them that has drafts which it can still store, or is empty.
+	// Awaited names one of them that has working copies which it can still store, or is empty.
 	Awaited   string
-	HasRounds bool // these drafts include a finished round
+	HasRounds bool // these working copies include a finished round
 	Storing   bool // their store has begun
 }
 

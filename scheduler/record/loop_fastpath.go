@@ -38,7 +38,7 @@ func (p *FastPath) Append(b []byte) []byte {
 
 // IsIn reports whether a store interval that goes on has a fast-path run in the given phase.
 func (h *StoreIntervals) IsIn(phase FastPathPhase) bool {
-	return h.Phase == Drafting && h.FastPath.Phase == phase
+	return h.Phase == Computing && h.FastPath.Phase == phase
 }
 
 const (

@@ -13,8 +13,8 @@ type storeIntervalPhase uint64
 
 const (
 	Closed     storeIntervalPhase = iota
-	Drafting                      // rounds run
-	Storing                       // one task in each member reports its draft
+	Computing                     // rounds run
+	Storing                       // one task in each member reports its working copy
 	Committing                    // the store is decided, and its deltas are being applied
 	Lost                          // only within a command: the running tasks are yet to be revoked
 	Discarding                    // the tasks and deltas of a lost store interval are being removed
@@ -61,13 +61,13 @@ type StoreIntervals struct {
 	Proven   bool  // a round has succeeded since the start, the last loss and the last resumption
 
 	// These fields describe the open store interval.
-	Phase    storeIntervalPhase
-	Number   uint64     // no other store interval of the farm has it
-	Began    int64      // log time
-	Drafts   []uint64   // accepted tasks, by position
-	Cursor   uint64     // members that the phase has dealt with
-	Wanted   StoreCause // a reason that a task has given; from the level DefaultStoreIntervals on, also in an ordinary round
-	Buffered BufferedEffects
+	Phase         storeIntervalPhase
+	Number        uint64     // no other store interval of the farm has it
+	Began         int64      // log time
+	WorkingCopies []uint64   // accepted tasks, by position
+	Cursor        uint64     // members that the phase has dealt with
+	Wanted        StoreCause // a reason that a task has given; from the level DefaultStoreIntervals on, also in an ordinary round
+	Buffered      BufferedEffects
 
 	// These fields explain a slow loop to its user.
 	Cause  StoreCause // of the last early store or ordinary round
@@ -84,11 +84,11 @@ type StoreIntervals struct {
 	losses
 }
 
-// IsOpen reports whether the members may have drafts.
+// IsOpen reports whether the members may have working copies.
 func (h *StoreIntervals) IsOpen() bool { return h.Phase != Closed && h.Phase != Discarding }
 
 // CanBeLost reports whether a store interval is open, and its store is not decided.
-func (h *StoreIntervals) CanBeLost() bool { return h.Phase == Drafting || h.Phase == Storing }
+func (h *StoreIntervals) CanBeLost() bool { return h.Phase == Computing || h.Phase == Storing }
 
 func (h *StoreIntervals) Enter(phase storeIntervalPhase) { h.Phase, h.Cursor = phase, 0 }
 
@@ -128,8 +128,8 @@ func (h *StoreIntervals) Append(b []byte) []byte {
 	for _, n := range h.numbers() {
 		b = wire.AppendUint(b, *n)
 	}
-	b = wire.AppendUint(b, uint64(len(h.Drafts)))
-	for _, count := range h.Drafts {
+	b = wire.AppendUint(b, uint64(len(h.WorkingCopies)))
+	for _, count := range h.WorkingCopies {
 		b = wire.AppendUint(b, count)
 	}
 	return b
@@ -142,12 +142,13 @@ func (h *StoreIntervals) Read(r *wire.Reader) {
 		*n = r.Uint()
 	}
 	for range r.Count() {
-		h.Drafts = append(h.Drafts, r.Uint())
+		h.WorkingCopies = append(h.WorkingCopies, r.Uint())
 	}
 }
 
-// Draft tells a worker on which variables a task of a loop runs, or how another task shares it with loops.
-type Draft struct {
+// WorkingCopy tells a worker on which variables a task of a loop runs, or how another task shares
+// it with loops.
+type WorkingCopy struct {
 	StoreInterval uint64  // 0 if the task starts from the committed items, and reports its changes
 	Count         uint64  // tasks of the store interval that run in the namespace before this one
 	Stores        bool    // the task runs no code, and reports the changes of the whole store interval
@@ -326,9 +327,9 @@ func (c *Recovery) Append(b []byte) []byte {
 // RestUntil keeps the rounds up to the given one out of store intervals.
 func (c *Recovery) RestUntil(round uint64) { c.OrdinaryUntil = max(c.OrdinaryUntil, round) }
 
-// Only a worker knows whether drafts fit into its memory. If they do not, its reports name a shortage.
-// The loop then stores after the present round, and runs some ordinary rounds. The worker measures
-// those too, so the loop stays ordinary for as long as its variables are too large.
+// Only a worker knows whether working copies fit into its memory. If they do not, its reports name
+// a shortage. The loop then stores after the present round, and runs some ordinary rounds. The
+// worker measures those too, so the loop stays ordinary for as long as its variables are too large.
 //
 // Some shortages show only in a store interval, and can cost that interval. So each loss in a row
 // doubles the number of ordinary rounds before the next try.

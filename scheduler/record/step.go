@@ -78,7 +78,7 @@ type StepLink struct {
 
 	HeldIndex heap.Position
 	Dismissed bool // see dismissMessage; the link ends in the same entry, so this is not stored
-	Void      bool // the task has stored a draft, or its store interval was dropped; it ends without a record
+	Void      bool // the task has stored a working copy, or its store interval was dropped; it ends without a record
 }
 
 // linkPhase is the progress of a live task on its way into a line.
@@ -468,7 +468,8 @@ func (t *Task) Tenant() placement.Loop {
 	return 0
 }
 
-// dividesSlots reports whether the release of a worker follows Draft.GuestSlots, if the farm's level does.
+// dividesSlots reports whether the release of a worker follows WorkingCopy.GuestSlots, if the
+// farm's level does.
 func (w *Worker) dividesSlots() bool {
 	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FirmAnchors))
 }

@@ -410,8 +410,8 @@ const (
 	// UncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped store
 	// intervals.
 	UncountedDrops = 11
-	// HeededShortages is the level from which a loop runs ordinary rounds while its drafts do not fit
-	// into a worker. See record/loop_interval.go.
+	// HeededShortages is the level from which a loop runs ordinary rounds while its working copies
+	// do not fit into a worker. See record/loop_interval.go.
 	HeededShortages = 11
 	// PlannedEnds is the level from which a loop stores its store interval before a worker leaves
 	// on purpose. See loops/drain.go.
@@ -419,8 +419,8 @@ const (
 	// ReservedSlots is the level from which a running loop keeps slots, lays its members out on
 	// them, and stores early to use other ones. See loops/reservation.go.
 	ReservedSlots = 11
-	// AwaitedStoreIntervals is the level from which the farm waits for the drafts of a silent
-	// worker. See scheduler/loop_interval.go.
+	// AwaitedStoreIntervals is the level from which the farm waits for the working copies of a
+	// silent worker. See scheduler/loop_interval.go.
 	AwaitedStoreIntervals = 11
 	// CommonTurns is the level from which loops and the tasks outside jobs take turns too. See scheduler/job_batch.go.
 	CommonTurns = 11
@@ -440,8 +440,9 @@ const (
 
 	// GenuineParts is the level from which a message with the ID of a part does not pass for that part. See LivePart.
 	GenuineParts = 12
-	// FirmAnchors is the level from which no other work takes the last slot beside a draft, and from which
-	// workers divide their slots between loops and other tasks. See loops/reservation.go.
+	// FirmAnchors is the level from which no other work takes the last slot beside a working copy,
+	// and from which workers divide their slots between loops and other tasks. See
+	// loops/reservation.go.
 	FirmAnchors = 12
 	// DefaultStoreIntervals is the level from which a new loop has store intervals by default, and
 	// from which each loop falls back to ordinary rounds by itself. See loops/interval.go,

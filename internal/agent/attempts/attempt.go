@@ -89,7 +89,7 @@ type Attempt struct {
 	abandonment
 	storeIntervalPlace
 	mayRepeat  bool  // its loop has store intervals, although the attempt can be an ordinary one
-	storeBytes int64 // its part of draftMemory.storeBytes
+	storeBytes int64 // its part of workingCopyMemory.storeBytes
 	// Lender is the namespace of the calls if they wait for this read, which can then use their decoded fields.
 	Lender *CachedNamespace
 

@@ -17,20 +17,20 @@
 // The tracker keeps no namespaces for transactions. A transaction that follows another one
 // gets them from the report of that one (series.go).
 //
-// # Drafts
+// # Working copies
 //
-// In a store interval of a loop, the changes of a namespace stay on the worker as a draft
-// (draft.go). They are in the items, or in one process that has not encoded them, the stateful
-// process. Before an executor gets an attempt, the tracker compares its interval, epoch and count
-// with the draft. If they differ, the tracker reports DRAFT_LOST. It also writes the report of a
-// store, so an executor only runs code, and lets stateful processes encode ([Tracker.Encoded]). An
-// executor without processes needs to know nothing.
+// In a store interval of a loop, the changes of a namespace stay on the worker as a working copy
+// (workingcopy.go). They are in the items, or in one process that has not encoded them, the
+// stateful process. Before an executor gets an attempt, the tracker compares its interval, epoch
+// and count with the working copy. If they differ, the tracker reports DRAFT_LOST. It also writes
+// the report of a store, so an executor only runs code, and lets stateful processes encode
+// ([Tracker.Encoded]). An executor without processes needs to know nothing.
 //
-// Any doubt loses the draft: a failure, an interrupted stateful process, a success in another
-// process. A copy with a draft is never the base of another epoch or of a read, and an ordinary
-// task gets it only after its store. It leaves the memory as a whole, so no process can take the
-// next copy for the one it knows. Drafts never expire (draftidle.go), and have their own limits of
-// memory (draftmemory.go).
+// Any doubt loses the working copy: a failure, an interrupted stateful process, a success in
+// another process. A copy with a working copy is never the base of another epoch or of a read, and
+// an ordinary task gets it only after its store. It leaves the memory as a whole, so no process can
+// take the next copy for the one it knows. Working copies never expire (workingcopy_idle.go), and
+// have their own limits of memory (workingcopy_memory.go).
 //
 // # Fast-path runs
 //

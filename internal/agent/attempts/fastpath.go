@@ -11,12 +11,13 @@ import (
 
 // On the fast path, the rounds of a store interval run without tasks (see package superstep). The
 // tracker then creates the attempts itself, and these are called calls. They take slots, processes
-// and drafts like all other attempts, but the leader never hears of them. Their reports stay here.
+// and working copies like all other attempts, but the leader never hears of them. Their reports
+// stay here.
 //
-// A draft counts its tasks, so that the leader can detect outdated variables. It does not count
-// calls, because the leader does not know them. Instead, the task that reports a fast-path run must
-// directly follow the task that has opened it. Any task between them loses the draft, and so does a
-// missing or repeated superstep.
+// A working copy counts its tasks, so that the leader can detect outdated variables. It does not
+// count calls, because the leader does not know them. Instead, the task that reports a fast-path
+// run must directly follow the task that has opened it. Any task between them loses the working
+// copy, and so does a missing or repeated superstep.
 //
 //	fastpath.go            joining, leaving and losing a fast-path run
 //	fastpath_superstep.go  the leader's batches, and the answers
@@ -67,7 +68,7 @@ type fastPath struct {
 	senders  [][]superstep.DirectMessage // for deliver
 }
 
-// hasBegun reports whether a call may have changed a draft.
+// hasBegun reports whether a call may have changed a working copy.
 func (s *fastPath) hasBegun() bool { return s.byPosition != nil }
 
 // member is a namespace on the fast path.
@@ -118,14 +119,14 @@ func (t *Tracker) openFastPath(a *Attempt) {
 		t.fastPaths.byNumber[s.number] = s
 	}
 	if s.hasBegun() {
-		ns.loseDraft("the namespace has joined a sprint after its first wave")
+		ns.loseWorkingCopy("the namespace has joined a sprint after its first wave")
 		return
 	}
 	ns.fastPathLeader = &member{fastPath: s, ns: ns, position: int(in.Step.Position), patterns: patternsOf(in, work)}
 	s.members = append(s.members, ns.fastPathLeader)
 }
 
-// reportWithoutCode returns the success of an attempt that leaves its draft as it is.
+// reportWithoutCode returns the success of an attempt that leaves its working copy as it is.
 func (a *Attempt) reportWithoutCode() Report {
 	r := Report{Complete: &api.Complete{Ending: api.Ending_SUCCESS, Outcome: &api.Outcome{}}}
 	a.keepStatefulProcess(&r)
@@ -181,8 +182,8 @@ func (t *Tracker) meetFastPath(m *member) {
 	t.leaveFastPath(m) // the loop has done without the fast-path run
 }
 
-// loseMember gives up the draft of a member. While supersteps run, the other members depend on its
-// direct messages.
+// loseMember gives up the working copy of a member. While supersteps run, the other members depend
+// on its direct messages.
 func (t *Tracker) loseMember(m *member, cause string) {
 	if s := m.fastPath; s.hasBegun() && !s.ended {
 		t.loseFastPath(s, cause)
@@ -191,7 +192,7 @@ func (t *Tracker) loseMember(m *member, cause string) {
 	t.dropMember(m, cause)
 }
 
-// loseFastPath gives up all drafts of a fast-path run, and tells the leader.
+// loseFastPath gives up all working copies of a fast-path run, and tells the leader.
 func (t *Tracker) loseFastPath(s *fastPath, cause string) {
 	t.dropFastPath(s, cause)
 	t.answer(s, &superstep.Answer{Place: superstep.Place{FastPath: s.number}, Lost: cause})
@@ -203,9 +204,9 @@ func (t *Tracker) dropFastPath(s *fastPath, cause string) {
 	}
 }
 
-// dropMember stops the call of a member, and loses its draft.
+// dropMember stops the call of a member, and loses its working copy.
 func (t *Tracker) dropMember(m *member, cause string) {
-	m.ns.loseDraft(cause)
+	m.ns.loseWorkingCopy(cause)
 	t.updateMemory(m.ns)
 	t.leaveFastPath(m)
 	if a := m.call; a != nil {
@@ -215,7 +216,7 @@ func (t *Tracker) dropMember(m *member, cause string) {
 	}
 }
 
-// leaveFastPath makes a member an ordinary draft again.
+// leaveFastPath makes a member an ordinary working copy again.
 func (t *Tracker) leaveFastPath(m *member) {
 	s := m.fastPath
 	m.ns.fastPathLeader = nil

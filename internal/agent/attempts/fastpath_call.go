@@ -69,7 +69,7 @@ func (t *Tracker) queueCall(m *member) {
 	at, ns := m.fastPath.at, m.ns
 	a := &Attempt{Namespace: ns, OnFastPath: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
 	a.mayRemove = m.part.Step.FallsBack
-	a.Number, a.storeInterval, a.draft = 1, ns.draft.storeInterval, ns.draft.tasks
+	a.Number, a.storeInterval, a.workingCopy = 1, ns.workingCopy.storeInterval, ns.workingCopy.tasks
 	if at.Superstep == 0 {
 		a.Task, a.Assign, a.Work = m.partID(at.Round), m.part, m.partWork
 		m.part.Step.Round = at.Round
@@ -127,7 +127,7 @@ func (l *fastPaths) all() iter.Seq[*Attempt] {
 	}
 }
 
-// finishCall is Finish for a running call. The draft has its changes.
+// finishCall is Finish for a running call. The working copy has its changes.
 func (t *Tracker) finishCall(a *Attempt, r Report) {
 	ns := a.Namespace
 	m := ns.fastPathLeader
@@ -169,7 +169,7 @@ func (m *member) record(a *Attempt, r Report) {
 		m.begun += 1 + a.FurtherBegun
 		m.numbered += uint64(1 + a.FurtherBegun)
 	}
-	if a.spoilsDraft(&r) { // the draft is lost, see finishInDraft
+	if a.spoilsWorkingCopy(&r) { // the working copy is lost, see finishInWorkingCopy
 		if !isPart {
 			m.nameDirectMessage(r.Complete, &m.inbox[m.begun-1])
 		}

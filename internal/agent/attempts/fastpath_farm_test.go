@@ -22,7 +22,7 @@ type fastPathWorker struct {
 	members []int // positions on this worker
 
 	fastPath uint64
-	tasks    map[int]uint64 // of each draft
+	tasks    map[int]uint64 // of each working copy
 	order    uint64
 	reports  map[string]*api.Complete // by task
 	answers  []*superstep.Answer
@@ -81,7 +81,7 @@ func (w *fastPathWorker) handle(i *api.Instruction) {
 	}
 }
 
-// assignTo assigns the next task of a draft, and returns its ID.
+// assignTo assigns the next task of a working copy, and returns its ID.
 func (w *fastPathWorker) assignTo(position int, place *api.StepPlace, work *api.Work) string {
 	w.order++
 	place.Position, place.Group = int32(position), w.group

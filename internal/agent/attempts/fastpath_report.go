@@ -78,7 +78,7 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 	m := a.Namespace.fastPathLeader
 	cause := t.whyLost(a)
 	switch {
-	case m != nil && m.isReportedBy(a) && m.failed: // the failure has lost the draft, but a loss would hide the error
+	case m != nil && m.isReportedBy(a) && m.failed: // the failure has lost the working copy, but a loss would hide the error
 		t.endUnrun(a, t.takeReport(a))
 	case cause != "":
 		t.endUnrun(a, lostReport(cause))

@@ -50,7 +50,7 @@ func (t *Tracker) runSuperstep(s *fastPath, b *superstep.Batch) {
 		t.loseFastPath(s, "the worker lacks a namespace of the sprint")
 	case slices.ContainsFunc(b.DirectMessages, s.isMisdirected):
 		t.loseFastPath(s, "the leader has sent a letter to the wrong worker")
-	case t.Draining && t.DropsDrafts:
+	case t.Draining && t.DropsWorkingCopies:
 		t.loseFastPath(s, "the worker has stopped")
 	default:
 		t.beginSuperstep(s, b)
@@ -173,7 +173,7 @@ func (t *Tracker) answerIfDone(s *fastPath) {
 	switch {
 	case uint64(size) > s.room, max(len(outgoing), len(a.Notes)) > superstep.MaxDirectMessages:
 		s.exitWith(superstep.FullSuperstep)
-	case t.Draining, t.shortageOf(t.drafts.open) != "":
+	case t.Draining, t.shortageOf(t.workingCopies.open) != "":
 		s.exitWith(superstep.AfterRound)
 	}
 	a.Exit = s.exit

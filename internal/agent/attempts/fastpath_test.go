@@ -82,7 +82,7 @@ func (w *fastPathWorker) wantLost(round uint64) {
 			w.t.Errorf("position %d reports %v", position, c)
 		}
 	}
-	if w.Len() > 0 || len(w.fastPaths.byNumber) > 0 || w.HasDrafts() {
+	if w.Len() > 0 || len(w.fastPaths.byNumber) > 0 || w.HasWorkingCopies() {
 		w.t.Errorf("the worker keeps %d attempts and %d sprints", w.Len(), len(w.fastPaths.byNumber))
 	}
 }
@@ -310,7 +310,7 @@ func TestDrainWaitsForAnUnreportedFailure(t *testing.T) {
 	w.open(5)
 	w.tell(w.firstBatch(5))
 	w.endCall(w.startCall(), failing)
-	if !w.HasDrafts() {
+	if !w.HasWorkingCopies() {
 		t.Error("the worker can end")
 	}
 }
@@ -373,14 +373,15 @@ func TestDroppedStoreIntervalEndsItsFastPath(t *testing.T) {
 			x := w.startCall()
 			drop(w)
 			w.endCall(x, nil)
-			if !x.isDiscarded || !isReleased || w.Len() > 0 || len(w.fastPaths.byNumber) > 0 || w.HasDrafts() {
+			if !x.isDiscarded || !isReleased || w.Len() > 0 || len(w.fastPaths.byNumber) > 0 || w.HasWorkingCopies() {
 				t.Errorf("discarded: %t, released: %t, attempts: %d", x.isDiscarded, isReleased, w.Len())
 			}
 		})
 	}
 }
 
-// A failure loses the draft. If that reached the leader first, the loop would repeat its rounds in silence.
+// A failure loses the working copy. If that reached the leader first, the loop would repeat its
+// rounds in silence.
 func TestFailureWaitsForItsReport(t *testing.T) {
 	w := onFastPath(t)
 	w.runParts(nil)
@@ -401,14 +402,14 @@ func TestFailureWaitsForItsReport(t *testing.T) {
 	}
 }
 
-func TestUnreportedFailureIsAnIdleDraft(t *testing.T) {
+func TestUnreportedFailureIsAnIdleWorkingCopy(t *testing.T) {
 	w := onFastPath(t)
 	w.runParts(failing)
-	names := w.TakeIdleDrafts(time.Time{}.Add(idleDraftTime))
+	names := w.TakeIdleWorkingCopies(time.Time{}.Add(idleWorkingCopyTime))
 	for _, name := range names {
 		w.handle(&api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: name}})
 	}
-	if len(names) != 2 || w.HasDrafts() || len(w.fastPaths.byNumber) > 0 {
+	if len(names) != 2 || w.HasWorkingCopies() || len(w.fastPaths.byNumber) > 0 {
 		t.Errorf("the worker asks about %v, and keeps %d sprints", names, len(w.fastPaths.byNumber))
 	}
 }
@@ -645,10 +646,10 @@ func TestDrainEndsTheFastPathWithItsRound(t *testing.T) {
 	w := onFastPath(t)
 	w.Draining = true
 	w.ReturnWaiting(time.Time{})
-	if a := w.runParts(sending(messageTo("c1"))); a.Exit != superstep.AfterRound || !w.HasDrafts() {
+	if a := w.runParts(sending(messageTo("c1"))); a.Exit != superstep.AfterRound || !w.HasWorkingCopies() {
 		t.Errorf("the answer is %+v", a)
 	}
-	w.DropsDrafts = true
+	w.DropsWorkingCopies = true
 	w.tell(w.batch(superstep.Run, 5, 1))
 	if a := w.takeAnswer(); a.Lost == "" {
 		t.Errorf("after the drain, the answer is %+v", a)
@@ -657,7 +658,7 @@ func TestDrainEndsTheFastPathWithItsRound(t *testing.T) {
 
 func TestShortageEndsTheFastPathWithItsRound(t *testing.T) {
 	w := onFastPath(t)
-	w.Limits = DraftLimits{Own: 1000, OwnSetting: "its limit"}
+	w.Limits = WorkingCopyLimits{Own: 1000, OwnSetting: "its limit"}
 	if a := w.runParts(func(r *Report) { r.SetChanges(setTo(strings.Repeat("x", 1100)), 0) }); a.Exit != superstep.AfterRound {
 		t.Errorf("the answer is %+v", a)
 	}
@@ -838,17 +839,17 @@ func BenchmarkShuffle(b *testing.B) {
 
 // Otherwise an executor could end the process of the last store interval, and each interval would
 // load all variables again.
-func TestLargeMemberAwaitsItsDraftUntilItsFirstCall(t *testing.T) {
+func TestLargeMemberAwaitsItsWorkingCopyUntilItsFirstCall(t *testing.T) {
 	w := newFastPathWorker(t, 1, 0)
 	w.open(5)
 	ns := w.namespaces["c0"]
-	ns.ItemBytes = LargeDraftBytes
-	if !ns.AwaitsDraft() {
+	ns.ItemBytes = LargeWorkingCopyBytes
+	if !ns.AwaitsWorkingCopy() {
 		t.Error("the opening task takes the protection from the process")
 	}
 	w.tell(w.firstBatch(5))
 	w.endCall(w.startCall(), nil)
-	if ns.AwaitsDraft() {
+	if ns.AwaitsWorkingCopy() {
 		t.Error("a process that keeps nothing stays protected")
 	}
 }

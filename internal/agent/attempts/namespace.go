@@ -38,14 +38,14 @@ type CachedNamespace struct {
 	countedBytes   int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
 	loadedBytes    int64 // likewise for Tracker.LoadedBytes
 	recent         *list.Element
-	draft          *draft  // nil unless a store interval has changed the namespace, see draft.go
-	fastPathLeader *member // nil unless the draft is on the fast path, see fastpath.go
+	workingCopy    *workingCopy // nil unless a store interval has changed the namespace, see workingcopy.go
+	fastPathLeader *member      // nil unless the working copy is on the fast path, see fastpath.go
 
-	// See draftmemory.go.
-	member       *list.Element // in draftMemory.members, or nil
-	memory       statefulProcessMemory
-	changedBytes int64      // the most that one task or store of a loop has changed
-	countedDraft draftBytes // as counted in Tracker.drafts
+	// See workingcopy_memory.go.
+	member             *list.Element // in workingCopyMemory.members, or nil
+	memory             statefulProcessMemory
+	changedBytes       int64            // the most that one task or store of a loop has changed
+	countedWorkingCopy workingCopyBytes // as counted in Tracker.workingCopies
 
 	queue     []*Attempt // waiting attempts, in the leader's order
 	running   *Attempt
@@ -100,7 +100,7 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 	if t.NoChunks && slices.ContainsFunc(in.GetLoad().GetItems(), func(it *api.Item) bool { return it.Parts != nil }) {
 		return false
 	}
-	if ns != nil && ns.draft != nil && !t.leaveDraft(ns, a) {
+	if ns != nil && ns.workingCopy != nil && !t.leaveWorkingCopy(ns, a) {
 		ns = nil
 	}
 	switch {
@@ -115,7 +115,7 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 		}
 		t.namespaces[ns.Name] = ns
 		ns.recent = t.recent.PushFront(ns)
-	case ns.Epoch == in.Epoch && (ns.inUse() || ns.draft != nil):
+	case ns.Epoch == in.Epoch && (ns.inUse() || ns.workingCopy != nil):
 		// The worker already has the namespace. A new leader sends it again, because it
 		// does not know that.
 	default:
@@ -277,7 +277,7 @@ func (t *Tracker) undoReported(a *Attempt) {
 
 // undoFrom undoes the unsettled attempts of a namespace from the i-th one on.
 func (t *Tracker) undoFrom(ns *CachedNamespace, i int) {
-	ns.loseDraft("the worker has undone a task before the stretch")
+	ns.loseWorkingCopy("the worker has undone a task before the stretch")
 	t.updateMemory(ns)
 	for _, a := range slices.Backward(ns.unsettled[i:]) {
 		if a.undo != nil {
@@ -316,11 +316,11 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	t.MemoryBytes -= ns.countedBytes
 	t.LoadedBytes -= ns.loadedBytes
 	ns.loadedBytes = 0
-	t.drafts.add(ns.countedDraft, -1)
-	t.drafts.removeMember(ns)
+	t.workingCopies.add(ns.countedWorkingCopy, -1)
+	t.workingCopies.removeMember(ns)
 	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
-	ns.loseDraft("the namespace has left the worker") // for DraftRef.IsDropped
-	ns.draft = nil
+	ns.loseWorkingCopy("the namespace has left the worker") // for WorkingCopyRef.IsDropped
+	ns.workingCopy = nil
 	if ns.OnRemove != nil {
 		ns.OnRemove(ns)
 	}
@@ -334,14 +334,14 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
-	drafted, absent := ns.measureDraft(), ns.absentBytes()
-	t.drafts.add(ns.countedDraft, -1)
-	t.drafts.add(drafted, 1)
-	t.drafts.mostPinned = max(t.drafts.mostPinned, drafted.pinned)
-	ns.countedDraft = drafted
-	t.drafts.mostChanging = max(t.drafts.mostChanging, ns.changingBytes())
-	if t.drafts.open == 0 {
-		t.drafts.mostChanging = 0
+	uncommitted, absent := ns.measureWorkingCopy(), ns.absentBytes()
+	t.workingCopies.add(ns.countedWorkingCopy, -1)
+	t.workingCopies.add(uncommitted, 1)
+	t.workingCopies.mostPinned = max(t.workingCopies.mostPinned, uncommitted.pinned)
+	ns.countedWorkingCopy = uncommitted
+	t.workingCopies.mostChanging = max(t.workingCopies.mostChanging, ns.changingBytes())
+	if t.workingCopies.open == 0 {
+		t.workingCopies.mostChanging = 0
 	}
 	n := ns.ItemBytes + NamespaceBytes + int64(len(ns.Items))*64
 	t.LoadedBytes += n - absent - ns.loadedBytes
@@ -376,9 +376,10 @@ func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 }
 
 // Evict fits the namespaces into a cache of so many bytes. It first sheds chunks, and then removes
-// the least recently used namespaces without attempts. Open drafts stay, see draftmemory.go.
+// the least recently used namespaces without attempts. Open working copies stay, see
+// workingcopy_memory.go.
 func (t *Tracker) Evict(cacheBytes int64) {
-	t.drafts.cacheBytes = cacheBytes
+	t.workingCopies.cacheBytes = cacheBytes
 	t.relieve()
 	t.updateLoan()
 	t.MakeRoom(cacheBytes)
@@ -387,7 +388,7 @@ func (t *Tracker) Evict(cacheBytes int64) {
 
 // MakeRoom is like Evict, but only for the present moment.
 func (t *Tracker) MakeRoom(cacheBytes int64) {
-	d := &t.drafts
+	d := &t.workingCopies
 	limit := cacheBytes + d.pinned
 	if t.Limits.Own > 0 { // a store arrives in a frame, which is then copied
 		limit = min(limit, max(t.Limits.Own, cacheBytes)+d.borrowed-2*d.storeBytes)

@@ -157,9 +157,9 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 }
 
 // ReturnWaiting returns the attempts that have waited for an ordinary slot since before a time. The
-// zero time means all. All attempts of a namespace are returned together, because they
-// cannot run elsewhere while earlier ones are here. A large namespace also waits for the time
-// that its move would take. A draft cannot move, so it waits for any time, also during a drain.
+// zero time means all. All attempts of a namespace are returned together, because they cannot run
+// elsewhere while earlier ones are here. A large namespace also waits for the time that its move
+// would take. A working copy cannot move, so it waits for any time, also during a drain.
 func (t *Tracker) ReturnWaiting(before time.Time) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
 	t.returnLateInLanes(before)
@@ -209,9 +209,9 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time, owed int) {
 		}
 		mustLeave := before.IsZero()
 		if t.Draining {
-			mustLeave = t.DropsDrafts
+			mustLeave = t.DropsWorkingCopies
 		}
-		if ns.canStart() && ns.queue[0].draft > 0 && !mustLeave {
+		if ns.canStart() && ns.queue[0].workingCopy > 0 && !mustLeave {
 			return true
 		}
 		ns.waitsIn = nil

@@ -61,8 +61,8 @@ func (t *Tracker) takesTurns(c *readCopy) bool {
 	if c.size() <= kinds.TinyObjectBytes || t.now.Before(c.apartUntil) {
 		return false
 	}
-	// With a draft, the fields of the calls are not the committed ones.
-	if ns := t.namespaces[c.Name]; ns != nil && (ns.draft != nil || ns.ReadsApart) {
+	// With a working copy, the fields of the calls are not the committed ones.
+	if ns := t.namespaces[c.Name]; ns != nil && (ns.workingCopy != nil || ns.ReadsApart) {
 		return false
 	}
 	isCrowded := c.active+len(c.waiting) > 1
@@ -178,7 +178,7 @@ func (t *Tracker) followCommit(ns *CachedNamespace) {
 	if c == nil || len(c.waiting) == 0 || !isComplete {
 		return
 	}
-	if ns.draft != nil { // the leader also answers a store that it has not committed yet
+	if ns.workingCopy != nil { // the leader also answers a store that it has not committed yet
 		return
 	}
 	c.Version, c.DeclarationsHash, c.changed = ns.Version, ns.DeclarationsHash, t.now

@@ -20,7 +20,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 		r.Undraftable = true
 	}
 	if a.InStoreInterval() {
-		t.finishInDraft(a, &r)
+		t.finishInWorkingCopy(a, &r)
 	}
 	if a.OnFastPath && a.State == Running {
 		t.finishCall(a, r)
@@ -81,7 +81,7 @@ func (t *Tracker) applyReport(a *Attempt) {
 		ns.blockedBy = a
 	case r.Removes && !a.mayRemove:
 		ns.blockedBy = a
-	case a.InStoreInterval(): // the draft has the changes
+	case a.InStoreInterval(): // the working copy has the changes
 	case r.Ending == api.Ending_SUCCESS && len(r.Put)+len(r.Delete) > 0:
 		undo := ns.apply(r.Changes)
 		a.undo = &undo

@@ -30,15 +30,15 @@ type Outbox interface {
 
 // Tracker records the attempts of a worker. Create it with New.
 type Tracker struct {
-	Draining    bool   // return all further attempts, except for those that continue a draft
-	DropsDrafts bool   // with Draining: return those too
-	NoChunks    bool   // return attempts in namespaces with large values, because the worker cannot read them
-	Returned    uint64 // number of returned attempts
-	MemoryBytes int64  // estimated memory of all namespaces, in bytes
-	LoadedBytes int64  // the same without the large variables that only the farm has
-	Awaited     int64  // bytes for which an attempt waits until the drafts are stored
-	Limits      DraftLimits
-	Booked      BookedUse // as last measured
+	Draining           bool   // return all further attempts, except for those that continue a working copy
+	DropsWorkingCopies bool   // with Draining: return those too
+	NoChunks           bool   // return attempts in namespaces with large values, because the worker cannot read them
+	Returned           uint64 // number of returned attempts
+	MemoryBytes        int64  // estimated memory of all namespaces, in bytes
+	LoadedBytes        int64  // the same without the large variables that only the farm has
+	Awaited            int64  // bytes for which an attempt waits until the working copies are stored
+	Limits             WorkingCopyLimits
+	Booked             BookedUse // as last measured
 
 	out         Outbox
 	slots       int
@@ -62,9 +62,9 @@ type Tracker struct {
 	reads       reads
 	fastPaths   fastPaths
 
-	drafts  draftMemory
-	rounds  map[string]*roundSize // of loops with store intervals, by their first namespaces
-	askedAt time.Time             // see TakeIdleDrafts
+	workingCopies workingCopyMemory
+	rounds        map[string]*roundSize // of loops with store intervals, by their first namespaces
+	askedAt       time.Time             // see TakeIdleWorkingCopies
 
 }
 
@@ -167,7 +167,7 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 	case *api.Instruction_Checkpoint:
 		t.answerCall(do.Checkpoint)
 	case *api.Instruction_DroppedDraft:
-		t.dropDraft(do.DroppedDraft)
+		t.dropWorkingCopy(do.DroppedDraft)
 	case *api.Instruction_Forget:
 		if ns := t.namespaces[do.Forget]; ns != nil {
 			t.discardAttempts(ns)
@@ -269,8 +269,8 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 }
 
 // forget drops a namespace whose content is void: the leader has answered a report that removes it,
-// or has dropped its draft. The waiting attempts build on that content, so they go back. That is also
-// right if the leader has treated the removal as a failure.
+// or has dropped its working copy. The waiting attempts build on that content, so they go back.
+// That is also right if the leader has treated the removal as a failure.
 func (t *Tracker) forget(ns *CachedNamespace) {
 	t.returnQueue(ns)
 	t.discardAttempts(ns)
@@ -286,7 +286,7 @@ func (t *Tracker) void(a *Attempt) {
 	case a.State == Running:
 		t.discard(a)
 	case a.State == Reported && a.InStoreInterval():
-		t.voidInDraft(a)
+		t.voidInWorkingCopy(a)
 	case a.State == Reported && a.Namespace != nil:
 		t.undoReported(a)
 	}

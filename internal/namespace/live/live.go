@@ -1,10 +1,10 @@
 // Package live runs cells in live namespaces. A [Loaded] is a namespace that is loaded
 // into an engine. It is not meant for users.
 //
-// A Loaded caches the items of a stored namespace. Unless it has a draft, it can be discarded at
-// any time, because the items contain everything. Run it in a process whose loss is acceptable: a
-// cell can end the process (see package yaegi). The package uses neither network nor disk.
-// Of the task that runs a cell, it knows only the facts that the cell can ask for.
+// A Loaded caches the items of a stored namespace. Unless it has a working copy, it can be
+// discarded at any time, because the items contain everything. Run it in a process whose loss is
+// acceptable: a cell can end the process (see package yaegi). The package uses neither network nor
+// disk. Of the task that runs a cell, it knows only the facts that the cell can ask for.
 //
 // There are two engines: vm, which executes type-checked Go, and the interpreter yaegi,
 // whose code package cell rewrites first. Each namespace uses one of them. Both use the
@@ -17,8 +17,9 @@
 // pointers. If the two namespaces give one name different meanings, another engine instance
 // is used.
 //
-// After a run, a value.Tracker encodes the variables that the code could reach, but of a large variable
-// only the parts that may have changed. The rounds of a loop can put that off (draft.go).
+// After a run, a value.Tracker encodes the variables that the code could reach, but of a large
+// variable only the parts that may have changed. The rounds of a loop can put that off
+// (workingcopy.go).
 package live
 
 import (
@@ -94,7 +95,7 @@ type Loaded struct {
 	guests      guestList                // namespaces that the current run imports
 	condition   nsimport.Condition       // of the last run
 	patches     map[string]changes.Patch // see Patches
-	draft       *draft                   // nil unless the engine has changes that the items lack
+	workingCopy *workingCopy             // nil unless the engine has changes that the items lack
 	keeps       bool                     // the present run has come through RunKeeping
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
@@ -172,7 +173,7 @@ func (c *engineCache) reset() {
 // but not the map itself. If items are damaged, it returns ns.ErrCorrupt and leaves an
 // empty namespace.
 func (l *Loaded) Restore(items ns.Items) error {
-	l.dropDraft()
+	l.dropWorkingCopy()
 	l.items, l.fingerprint, l.env = maps.Clone(items), fingerprintOf(items), nil
 	if l.items == nil {
 		l.items = ns.Items{}
@@ -221,7 +222,7 @@ func (l *Loaded) resolveEnv() error {
 func (l *Loaded) resolveEnvFor(engine string) error {
 	l.useEngine(engine)
 	isFull := len(l.envs) > maxEnvs || len(l.units) > maxUnits || l.comp.Size() > maxParsed
-	if isFull && l.draft == nil {
+	if isFull && l.workingCopy == nil {
 		l.reset()
 	}
 	var err error
@@ -310,8 +311,8 @@ func (l *Loaded) selectEngine(r ns.Run) error {
 // or the error of ctx.
 func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	if _, asked, ok := cell.CutReplacing(r.Source); ok && !r.Discard && r.Call == "" {
-		if l.draft != nil {
-			return ns.RunResult{}, ErrDraft
+		if l.workingCopy != nil {
+			return ns.RunResult{}, ErrWorkingCopy
 		}
 		l.keeps = false
 		return l.runReplacing(ctx, r, asked)
@@ -341,10 +342,10 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	}
 	keeps := l.mayKeep(r, main, call)
 	var inst *instance
-	if l.draft == nil {
+	if l.workingCopy == nil {
 		inst, err = l.instanceFor(main, call)
 	} else {
-		inst, err = l.instanceWithDraft(keeps, main, call)
+		inst, err = l.instanceWithWorkingCopy(keeps, main, call)
 	}
 	if err != nil {
 		return ns.RunResult{}, err
@@ -382,8 +383,8 @@ func (t *tx) cleanUp(failed bool) {
 	if (failed && t.broken) || t.inst.eng.Broken() {
 		l.closeInstance(t.inst)
 	}
-	if failed && l.draft != nil {
-		l.draft.spoilt = true
+	if failed && l.workingCopy != nil {
+		l.workingCopy.spoilt = true
 	}
 }
 

@@ -35,7 +35,7 @@ type tx struct {
 	unfit       []string // bystanders whose values do not fit their new types; see leaveUnfit
 	warnings    string   // about them, for a run that commits
 
-	keeps    bool // its changes can stay in the engine, see draft.go
+	keeps    bool // its changes can stay in the engine, see workingcopy.go
 	literals bool // the delta adds or removes function literals
 	broken   bool // the engine instance must not be used again
 	failed   bool // a unit failed before its end
@@ -97,9 +97,9 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	return res, nil
 }
 
-// store encodes and commits the changes of the units, together with the draft.
+// store encodes and commits the changes of the units, together with the working copy.
 func (t *tx) store(units ...*unit) error {
-	if d := t.live.draft; d != nil {
+	if d := t.live.workingCopy; d != nil {
 		maps.Copy(t.touched, d.touched)
 	}
 	if err := t.encodeChanges(); err != nil {
@@ -109,7 +109,7 @@ func (t *tx) store(units ...*unit) error {
 		t.invalidateVars() // the tracker counts on the overwrites, which have not happened
 		return err
 	}
-	t.live.draft = nil
+	t.live.workingCopy = nil
 	return nil
 }
 

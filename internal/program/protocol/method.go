@@ -122,7 +122,7 @@ const (
 // collectMark stands for Method.Collect. It follows all marks of release 0.10, whose programs ignore it.
 const collectMark = 34
 
-func (m *Method) appendDraft(b []byte) []byte {
+func (m *Method) appendWorkingCopy(b []byte) []byte {
 	if m != nil && m.Keep {
 		b = append(b, keepMark)
 	}
@@ -135,8 +135,8 @@ func (m *Method) appendDraft(b []byte) []byte {
 	return b
 }
 
-// readDraft is the opposite of appendDraft.
-func (m *Method) readDraft(in *wire.Reader) {
+// readWorkingCopy is the opposite of appendWorkingCopy.
+func (m *Method) readWorkingCopy(in *wire.Reader) {
 	m.Keep = skipMark(in, keepMark)
 	m.Encode = skipMark(in, encodeMark)
 	m.Collect = skipMark(in, collectMark)

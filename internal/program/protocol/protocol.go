@@ -228,7 +228,7 @@ func (r *Request) AppendGathered(b []byte, g *frame.Gather) []byte {
 	if r.Exact != nil {
 		b = frame.AppendBlobs(append(b, exactMark), r.Exact)
 	}
-	b = r.Method.appendDraft(r.Method.appendRead(b))
+	b = r.Method.appendWorkingCopy(r.Method.appendRead(b))
 	return r.Method.appendFurther(r.Method.appendPosts(b), g)
 }
 
@@ -301,7 +301,7 @@ func ReadRequest(body []byte) (*Request, error) {
 	}
 	if r.Method != nil {
 		r.Method.Read = skipMark(in, readMark)
-		r.Method.readDraft(in)
+		r.Method.readWorkingCopy(in)
 		if skipMark(in, postsMark) {
 			r.Method.Posts = readPosts(in)
 		}

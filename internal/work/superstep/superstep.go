@@ -115,7 +115,8 @@ type Exit byte
 // Reasons to end a fast-path run.
 const (
 	NoExit Exit = iota
-	// AfterRound asks for a store: a call has created files, or the drafts have no room to grow, or the worker will stop.
+	// AfterRound asks for a store: a call has created files, or the working copies have no room to
+	// grow, or the worker will stop.
 	AfterRound
 	// FullSuperstep means that the answer would exceed Batch.Room, or that the direct messages
 	// which stay on the worker are too large. With this reason and all later ones, the fast-path

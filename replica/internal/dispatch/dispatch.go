@@ -214,8 +214,8 @@ func (d *Dispatcher) Attached() map[string]leases.Connection {
 // WorkerView describes a worker and its connection.
 func WorkerView(s *scheduler.State, w *record.Worker, a leases.Connection) *api.WorkerInfo {
 	v := apiconv.Worker(w, a.Up, a.Isolation)
-	if w.Drain { // each draft needs one more attempt at least, and a client waits for the last one
-		v.Assigned = max(v.Assigned, uint32(s.UnstoredDrafts(w)))
+	if w.Drain { // each working copy needs one more attempt at least, and a client waits for the last one
+		v.Assigned = max(v.Assigned, uint32(s.UnstoredWorkingCopies(w)))
 	}
 	if a.Up {
 		v.UsedMillicpus, v.UsedMemory = a.MilliCPUs, a.Memory

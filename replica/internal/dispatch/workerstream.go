@@ -270,13 +270,13 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 func (d *Dispatcher) oversizedReport(c *record.Complete) *record.Complete {
 	status := record.Permanent
 	d.store.FSM.View(func(s *scheduler.State) {
-		if s.IsLive(c.Task) && s.DraftOf(s.Task(c.Task)).ReportsFastPath != 0 {
-			status = record.DraftLost
+		if s.IsLive(c.Task) && s.WorkingCopyOf(s.Task(c.Task)).ReportsFastPath != 0 {
+			status = record.WorkingCopyLost
 		}
 	})
 	task := c.Task[:min(len(c.Task), store.MaxEntry/2)] // no task has such a long ID, so the report is stale
 	return &record.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
-		Status: status, Oversized: status == record.DraftLost, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
+		Status: status, Oversized: status == record.WorkingCopyLost, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
 }
 
 // endIfFailed ends the stream if a command of the worker may not have reached the log, so that the

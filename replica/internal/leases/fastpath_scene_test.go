@@ -90,10 +90,10 @@ func (s *fastPathScene) succeed() {
 	s.t.Helper()
 	for i := range s.workers {
 		t := s.s.Head(fmt.Sprint("c", i))
-		d := s.s.DraftOf(t)
+		d := s.s.WorkingCopyOf(t)
 		s.number = max(s.number, d.OpensFastPath)
 		s.step(&record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: fmt.Sprint("w", i), Incarnation: 1, Status: record.Success, Epoch: t.Epoch,
-			BaseVersion: s.s.Namespace(t.Namespace).Version, StoreInterval: d.StoreInterval, Draft: d.Count, Duration: int64(time.Second / 2)})
+			BaseVersion: s.s.Namespace(t.Namespace).Version, StoreInterval: d.StoreInterval, WorkingCopy: d.Count, Duration: int64(time.Second / 2)})
 	}
 }
 

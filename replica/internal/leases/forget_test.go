@@ -14,7 +14,7 @@ import (
 type forgetLink struct {
 	link
 	forgotten []string
-	dropped   []string // drafts
+	dropped   []string // working copies
 }
 
 func (l *forgetLink) Push(i *api.Instruction) {
@@ -83,14 +83,14 @@ func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
 	l.wantList("the former holder forgets", links["b"].forgotten, "n")
 }
 
-func TestOnlyTheHolderOfAnOpenStoreIntervalKeepsAnIdleDraft(t *testing.T) {
+func TestOnlyTheHolderOfAnOpenStoreIntervalKeepsAnIdleWorkingCopy(t *testing.T) {
 	l := newLeader(t)
 	l.step(&record.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})
 	l.step(&record.OpenStep{ID: "l", Group: []string{"n"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &record.Submit{Kind: record.Run}})
 	first := l.s.Head("n")
 	l.step(&record.Complete{Task: first.ID, Attempt: 1, Worker: "holder", Incarnation: 1, Epoch: first.Epoch, Status: record.Success})
 	l.step(&record.WorkerUp{Worker: "other", Incarnation: 1, Slots: 1})
-	open := l.s.DraftOf(l.s.Head("n")).StoreInterval
+	open := l.s.WorkingCopyOf(l.s.Head("n")).StoreInterval
 	idle := []*api.DraftName{{Namespace: "n", Stretch: open}, {Namespace: "n", Stretch: 0}, {Namespace: "gone", Stretch: open}}
 	links := map[string]*forgetLink{"holder": {}, "other": {}}
 	for worker, k := range links {

@@ -52,12 +52,12 @@ func (x *Session) forgetCopy(name string) {
 	x.link.Push(&api.Instruction{Do: &api.Instruction_Forget{Forget: name}})
 }
 
-// answerIdleDrafts tells the worker which of its idle drafts no task will continue.
-func (x *Session) answerIdleDrafts(s *scheduler.State) {
-	for _, d := range x.idleDrafts {
-		if s.DraftHolder(d.GetNamespace(), d.GetStretch()) != x.worker {
+// answerIdleWorkingCopies tells the worker which of its idle working copies no task will continue.
+func (x *Session) answerIdleWorkingCopies(s *scheduler.State) {
+	for _, d := range x.idleWorkingCopies {
+		if s.WorkingCopyHolder(d.GetNamespace(), d.GetStretch()) != x.worker {
 			x.link.Push(&api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: d}})
 		}
 	}
-	x.idleDrafts = nil
+	x.idleWorkingCopies = nil
 }

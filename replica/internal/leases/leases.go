@@ -306,28 +306,28 @@ func (r *Roster) Connections() map[string]Connection {
 
 // Session holds the leader's facts about a worker since it connected.
 type Session struct {
-	link           Link
-	pace           sessionPace
-	worker         string
-	incarnation    uint64
-	traceOf        TraceFunc         // can be nil
-	pinned         PinnedFunc        // can be nil
-	versions       map[string]uint64 // version of each namespace that the worker has
-	knownJobs      map[string]bool   // jobs whose description the worker has
-	groups         sentGroups
-	idleDrafts     []*api.DraftName  // the worker's question, until Review has answered it
-	assigned       map[string]uint32 // newest attempt of each task that was assigned to the worker
-	began          map[string]uint32 // attempts in assigned that the worker has begun
-	lastMessage    time.Time         // time of the worker's last message
-	brokenSince    time.Time         // time when the stream ended; zero while it is open
-	reportedLost   bool              // LostWorkers has returned the command that reports the worker as lost
-	givenUp        bool              // see giveUp
-	isolation      string
-	use            *api.Use
-	usedMilliCPUs  uint32
-	usedMemory     int64
-	hasHandlers    bool // the worker runs handlers in its own process
-	revokedAtStart int  // number of attempts that the worker held without right when it connected
+	link              Link
+	pace              sessionPace
+	worker            string
+	incarnation       uint64
+	traceOf           TraceFunc         // can be nil
+	pinned            PinnedFunc        // can be nil
+	versions          map[string]uint64 // version of each namespace that the worker has
+	knownJobs         map[string]bool   // jobs whose description the worker has
+	groups            sentGroups
+	idleWorkingCopies []*api.DraftName  // the worker's question, until Review has answered it
+	assigned          map[string]uint32 // newest attempt of each task that was assigned to the worker
+	began             map[string]uint32 // attempts in assigned that the worker has begun
+	lastMessage       time.Time         // time of the worker's last message
+	brokenSince       time.Time         // time when the stream ended; zero while it is open
+	reportedLost      bool              // LostWorkers has returned the command that reports the worker as lost
+	givenUp           bool              // see giveUp
+	isolation         string
+	use               *api.Use
+	usedMilliCPUs     uint32
+	usedMemory        int64
+	hasHandlers       bool // the worker runs handlers in its own process
+	revokedAtStart    int  // number of attempts that the worker held without right when it connected
 
 	offer *sessionOffer // nil if the state is known to have it
 	host  uint64        // see api.Hello.Host
@@ -370,7 +370,7 @@ func (x *Session) RecordMessage(m *api.FromWorker, now time.Time) {
 	}
 	x.forgetFormerCopies(now)
 	if m.IdleDrafts != nil {
-		x.idleDrafts = m.IdleDrafts
+		x.idleWorkingCopies = m.IdleDrafts
 	}
 	if m.Isolation != "" && len(m.Isolation) <= maxIsolation {
 		x.isolation = m.Isolation
@@ -436,7 +436,7 @@ func (x *Session) completeCommand(c *api.Complete) (*record.Complete, error) {
 	cmd := &record.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: record.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
 		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes,
-		VotesToStop: c.VotesToStop, StoreInterval: c.Stretch, Draft: c.Draft, Shortage: c.Shortage, Notes: c.Notes, Oversized: c.Oversized,
+		VotesToStop: c.VotesToStop, StoreInterval: c.Stretch, WorkingCopy: c.Draft, Shortage: c.Shortage, Notes: c.Notes, Oversized: c.Oversized,
 		Undraftable: c.Undraftable}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
@@ -573,7 +573,7 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 		a.Now, a.Holds = s.Today(), t.QueuedIn()
 	}
 	a.HasCheckpoint, a.MayYield = s.HasCheckpoint(t.ID), apiconv.MayYield(t)
-	d := s.DraftOf(t)
+	d := s.WorkingCopyOf(t)
 	a.GuestSlots, a.StretchSlots = uint32(d.GuestSlots), uint32(d.StoreIntervalSlots)
 	if round, position, group := s.RoundOf(t); round > 0 {
 		a.Step = x.stepPlace(round, position, group)

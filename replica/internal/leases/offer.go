@@ -29,7 +29,7 @@ func newSessionOffer(w *record.Worker, h *api.Hello, now time.Time) *sessionOffe
 }
 
 // drainTimeoutOf returns record.Worker.DrainTimeout. Most workers need no log entry for it, because
-// they have the default or never hold drafts.
+// they have the default or never hold working copies.
 func drainTimeoutOf(h *api.Hello) int64 {
 	if h.DrainTimeout == record.DefaultDrainTimeout || kinds.Hosted(h.Has) {
 		return 0

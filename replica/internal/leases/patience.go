@@ -13,7 +13,7 @@ import (
 // The farm waits for an attempt of a silent worker until the silence is as long as the attempt had
 // run before it, up to the worker's limit. So the wait never costs more than a new attempt would.
 // An attempt that is younger than a lease ends with the lease. The store interval of a loop counts
-// like an attempt of each worker that has one of its drafts.
+// like an attempt of each worker that has one of its working copies.
 //
 // A new leader does not know when a worker fell silent. It knows the time of the last entry of the
 // leader before it, and assumes that the worker was alive then. While long attempts run, each leader
@@ -100,7 +100,7 @@ func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []reco
 		case x != nil && x.lostReason(v.timesOf(w, x), now) == "":
 			v.connected(w, x)
 			v.stateOffer(w, x)
-			x.answerIdleDrafts(s)
+			x.answerIdleWorkingCopies(s)
 		case w.Silent():
 			v.stillSilent(w, x)
 		}
@@ -241,8 +241,8 @@ func (v *review) timeLeft(w *record.Worker, x *Session, k *contact, t *record.Ta
 // enough to earn that wait.
 const shortSilence = 10 * time.Second
 
-// awaitedStoreIntervals returns the waits for the store intervals with drafts on a worker whose
-// lease has ended. x can be nil.
+// awaitedStoreIntervals returns the waits for the store intervals with working copies on a worker
+// whose lease has ended. x can be nil.
 func (v *review) awaitedStoreIntervals(w *record.Worker, x *Session, k *contact) (list []record.AwaitedAttempt) {
 	began := v.s.StoreIntervalsOn(w)
 	for _, loop := range slices.Sorted(maps.Keys(began)) {

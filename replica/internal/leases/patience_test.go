@@ -311,7 +311,7 @@ func TestWaitGrowsWithTheAgeOfAStoreInterval(t *testing.T) {
 			w.pass(took, true)
 			part := w.s.Head("c")
 			w.commit(&record.Complete{Task: part.ID, Attempt: part.Attempt, Worker: "w", Incarnation: 1, Epoch: part.Epoch,
-				BaseVersion: w.s.Namespace("c").Version, Status: record.Success, StoreInterval: w.s.DraftOf(part).StoreInterval})
+				BaseVersion: w.s.Namespace("c").Version, Status: record.Success, StoreInterval: w.s.WorkingCopyOf(part).StoreInterval})
 		}
 		began := w.now
 		for w.s.Worker("w") != nil && w.now.Sub(began) < time.Hour {

@@ -19,7 +19,7 @@ func TestTasksOfALostStoreIntervalAreNotCancelled(t *testing.T) {
 	worker.Has = []string{"level:10", "level:11", "level:9"}
 	loop := &record.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 3, StoreEvery: 3600e9, Task: &record.Submit{Kind: record.Run}}
 	o.apply(0, &worker, loop)
-	for _, status := range []record.Status{record.Success, record.DraftLost} {
+	for _, status := range []record.Status{record.Success, record.WorkingCopyLost} {
 		part := o.state.Head("a")
 		c := report(part.ID, part.Attempt, status, "")
 		c.Epoch = part.Epoch
@@ -38,9 +38,9 @@ func TestRoundsAndMessagesOfLoopsAreCountedOnBothWays(t *testing.T) {
 	o.apply(0, worker, loop)
 	succeed := func(receivers ...string) {
 		task := o.state.Head("a")
-		d := o.state.DraftOf(task)
+		d := o.state.WorkingCopyOf(task)
 		c := &record.Complete{Task: task.ID, Attempt: task.Attempt, Worker: "n", Incarnation: 1, Status: record.Success,
-			Epoch: task.Epoch, BaseVersion: o.state.Namespace("a").Version, StoreInterval: d.StoreInterval, Draft: d.Count}
+			Epoch: task.Epoch, BaseVersion: o.state.Namespace("a").Version, StoreInterval: d.StoreInterval, WorkingCopy: d.Count}
 		for _, name := range receivers {
 			c.Submits = append(c.Submits, &record.Submit{ID: task.ID + "/1", Namespace: name, Kind: record.Run})
 		}

@@ -83,7 +83,7 @@
 //	job             each result is folded once, and a job ends when all its tasks have ended
 //	slots           no worker has more attempts than its slots allow, and farm counts the busy
 //	                slots correctly; no call waits while its deployment has a free slot
-//	drain           a draining worker receives only tasks that continue its drafts, also after a restart; a stopped
+//	drain           a draining worker receives only tasks that continue its working copies, also after a restart; a stopped
 //	                one never returns
 //	labels          a worker has all labels and handlers that its tasks need, and workers with
 //	                handlers receive no cells

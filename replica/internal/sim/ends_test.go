@@ -89,7 +89,7 @@ var plannedEnds = []struct {
 }
 
 // The moments of the ends. A fast-path run ends in round 6 with undelivered messages, and the next
-// one opens on its drafts. Round 9 stores between two supersteps.
+// one opens on its working copies. Round 9 stores between two supersteps.
 var (
 	earlyMoments = []string{"opening@2", "sprinted-part@2", "drafted-part@2"}
 	lateMoments  = []string{"report@6", "opening@7", "sprinted-part@8", "sprinted-message@8", "sprinted-answer@8",

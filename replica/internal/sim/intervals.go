@@ -25,7 +25,7 @@ const (
 	newsReceiver      = "z" // gets a message from the first member in each round that newsEvery divides
 	newsEvery         = 9
 	thankEvery        = 2
-	detourEvery       = 6 // in these rounds a message has an option, so a fast-path run ends and the next one opens on its drafts
+	detourEvery       = 6 // in these rounds a message has an option, so a fast-path run ends and the next one opens on its working copies
 )
 
 // Operations of that loop.
@@ -77,13 +77,13 @@ func (p *Plan) storeEvery() time.Duration {
 	return p.Task * time.Duration(10+p.Seed%3*100)
 }
 
-// draftLimits returns the memory of each worker. In a quarter of the plans, the variables of the loop
-// outgrow it: each round adds about 25 bytes to each member.
-func (p *Plan) draftLimits() attempts.DraftLimits {
+// workingCopyLimits returns the memory of each worker. In a quarter of the plans, the variables of
+// the loop outgrow it: each round adds about 25 bytes to each member.
+func (p *Plan) workingCopyLimits() attempts.WorkingCopyLimits {
 	if p.Seed%4 != 3 || p.hasOnlyPlannedEnds() {
-		return attempts.DraftLimits{}
+		return attempts.WorkingCopyLimits{}
 	}
-	return attempts.DraftLimits{Offered: 800 * int64(1+p.Seed/4%4), Own: 600, OwnSetting: "its --own-memory"}
+	return attempts.WorkingCopyLimits{Offered: 800 * int64(1+p.Seed/4%4), Own: 600, OwnSetting: "its --own-memory"}
 }
 
 // runInIntervalLoop completes the report of a task.
@@ -99,14 +99,14 @@ func (k *worker) runInIntervalLoop(x *execution, report *attempts.Report) {
 	case luck%300 == 0:
 		r.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[luck/300%2]
 		return
-	case luck%60 == 1 && !k.w.plan.hasOnlyPlannedEnds(): // the worker runs out of memory, and drops its drafts
+	case luck%60 == 1 && !k.w.plan.hasOnlyPlannedEnds(): // the worker runs out of memory, and drops its working copies
 		k.after(k.w.plan.Task/4, func() {
 			if luck%120 == 1 && k.link != nil { // the leader does not hear which namespaces have left
 				k.link.cut()
 			}
 			k.tracker.Limits.Own = 1
 			k.tracker.Evict(0)
-			k.tracker.Limits = k.w.plan.draftLimits()
+			k.tracker.Limits = k.w.plan.workingCopyLimits()
 		})
 	}
 	k.w.countFinishedRounds(x)
@@ -236,11 +236,11 @@ func (c *checker) findIntervalTasks(effects []record.Effect) {
 	}
 }
 
-// hasOpenStoreInterval reports whether a task of the loop must run on a draft, or the loop uses the
-// fast path.
+// hasOpenStoreInterval reports whether a task of the loop must run on a working copy, or the loop
+// uses the fast path.
 func (c *checker) hasOpenStoreInterval(x *expectedStep) bool {
-	needsDraft := func(k *expectedTask) bool { return c.draftOf(k.id).StoreInterval != 0 }
-	return len(c.state.FastPaths(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsDraft)
+	needsWorkingCopy := func(k *expectedTask) bool { return c.workingCopyOf(k.id).StoreInterval != 0 }
+	return len(c.state.FastPaths(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsWorkingCopy)
 }
 
 // checkIntervalLoop checks that the committed state is one that an unbroken loop could have.
@@ -304,7 +304,7 @@ func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool
 	}
 	for _, name := range append(slices.Clone(x.group), newsReceiver) {
 		t := c.state.Head(name)
-		if t != nil && c.state.DraftOf(t).StoreInterval == 0 {
+		if t != nil && c.state.WorkingCopyOf(t).StoreInterval == 0 {
 			c.w.fail("stretch", "task %s is first in %s during a stretch", t.ID, name)
 		}
 	}

@@ -44,7 +44,7 @@ func (n *node) uploadChunks(c *record.Complete) {
 	if c.LargeResult == nil {
 		return
 	}
-	mayExpire := !n.w.plan.hasOnlyPlannedEnds() // the next report of a draft would overtake this one, and cost the store interval
+	mayExpire := !n.w.plan.hasOnlyPlannedEnds() // the next report of a working copy would overtake this one, and cost the store interval
 	if lost := c.Task + c.Worker; hashOf("lost "+lost)%4 == 0 && !n.w.chunksLost[lost] && mayExpire {
 		n.w.chunksLost[lost] = true
 		return

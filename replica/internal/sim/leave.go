@@ -74,11 +74,11 @@ func (k *worker) leave(back time.Duration) {
 func (k *worker) announceEnd() { k.addMessage(func(m *api.FromWorker) { m.Draining = true }) }
 
 func (k *worker) endWhenDrained(over, back time.Duration) {
-	isBusy := k.tracker.Count(attempts.Running)+k.tracker.Count(attempts.Reported) > 0 || k.tracker.HasDrafts()
+	isBusy := k.tracker.Count(attempts.Running)+k.tracker.Count(attempts.Reported) > 0 || k.tracker.HasWorkingCopies()
 	switch {
 	case k.w.now >= over:
 		k.w.hasHastyEnd = true
-		k.tracker.DropsDrafts = true
+		k.tracker.DropsWorkingCopies = true
 		k.tracker.ReturnWaiting(time.Time{})
 		k.tracker.ReturnUnfinished(func(*attempts.Attempt) bool { return true })
 		k.after(returnTime, func() { k.die(back) })
@@ -99,7 +99,7 @@ func (k *worker) retire(back time.Duration) {
 // dieWhenDrained waits like "farm worker drain".
 func (k *worker) dieWhenDrained(back time.Duration) {
 	s := k.w.checker.state
-	if w := s.Worker(k.id); w != nil && w.Drain && w.Assigned()+s.UnstoredDrafts(w) == 0 {
+	if w := s.Worker(k.id); w != nil && w.Drain && w.Assigned()+s.UnstoredWorkingCopies(w) == 0 {
 		k.isRetiring = false
 		k.die(back)
 		return
@@ -150,9 +150,9 @@ func (w *world) isInPlannedEnd() bool {
 	return slices.ContainsFunc(w.workers, isEnding) || slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.up })
 }
 
-// continuesDraft reports whether a draining or silent worker may get a task.
-func (c *checker) continuesDraft(task string) bool {
-	return c.draftOf(task).Count > 0
+// continuesWorkingCopy reports whether a draining or silent worker may get a task.
+func (c *checker) continuesWorkingCopy(task string) bool {
+	return c.workingCopyOf(task).Count > 0
 }
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop. Undisturbed plans

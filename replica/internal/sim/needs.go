@@ -157,7 +157,7 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 	if !slices.ContainsFunc(k.needs, handler) && slices.ContainsFunc(s.has, handler) {
 		c.w.fail("labels", "task %s is a cell, but was assigned to %s, which has a handler", k.id, worker)
 	}
-	if s.drain && !c.continuesDraft(k.id) {
+	if s.drain && !c.continuesWorkingCopy(k.id) {
 		c.w.fail("drain", "task %s was assigned to the draining worker %s", k.id, worker)
 	}
 	c.checkSlot(k, worker)

@@ -288,5 +288,5 @@ func (c *checker) follows(t *record.Task) bool {
 }
 
 func (c *checker) isInStoreInterval(t *record.Task) bool {
-	return c.state.DraftOf(t).StoreInterval != 0
+	return c.state.WorkingCopyOf(t).StoreInterval != 0
 }

@@ -54,14 +54,15 @@ func (n *node) storesBefore(cmd record.Command) (need record.NeededStores) {
 
 // runsNoCode reports whether a task only reports what a member of a loop has done. Such a task passes its queue.
 func (c *checker) runsNoCode(id string) bool {
-	d := c.draftOf(id)
+	d := c.workingCopyOf(id)
 	return c.state.Level >= since.RequestedStores && (d.Stores || d.ReportsFastPath != 0)
 }
 
-// draftOf returns the draft of a task. It is zero if the command that has assigned the task has also removed it.
-func (c *checker) draftOf(id string) (d record.Draft) {
+// workingCopyOf returns the working copy of a task. It is zero if the command that has assigned the
+// task has also removed it.
+func (c *checker) workingCopyOf(id string) (d record.WorkingCopy) {
 	if t := c.state.Task(id); t != nil {
-		d = c.state.DraftOf(t)
+		d = c.state.WorkingCopyOf(t)
 	}
 	return d
 }

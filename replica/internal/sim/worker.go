@@ -107,7 +107,7 @@ func (k *worker) start() {
 	k.up, k.stopped, k.inbox = true, false, nil
 	k.slots, k.resized = k.initialSlots, false
 	k.tracker, k.stopping = attempts.New(k, k.initialSlots), map[*attempts.Attempt]bool{}
-	k.tracker.Limits = k.w.plan.draftLimits()
+	k.tracker.Limits = k.w.plan.workingCopyLimits()
 	k.running, k.link, k.ready, k.out, k.sending = 0, nil, false, &api.FromWorker{}, false
 	k.after(k.w.randomDuration(k.rnd, time.Millisecond, 50*time.Millisecond), k.dial)
 	k.after(tickTime, k.returnLate)
@@ -227,7 +227,7 @@ func (k *worker) send() {
 
 func (k *worker) beat() {
 	if k.ready {
-		k.link.sendToNode(&api.FromWorker{IdleDrafts: k.tracker.TakeIdleDrafts(k.now())})
+		k.link.sendToNode(&api.FromWorker{IdleDrafts: k.tracker.TakeIdleWorkingCopies(k.now())})
 	}
 	k.checkStopped()
 	k.after(beatTime, k.beat)

@@ -14,11 +14,11 @@ import (
 	"farm/scheduler/since"
 )
 
-// Every planned end of a worker begins with a drain: an operator's order, SIGTERM, the stop of its node,
-// and the end of its lifetime. From the level PlannedEnds on, a draining worker still gets the tasks
-// that continue its drafts, and the loop stores after the present round. The next round is an ordinary
-// one, so its tasks take the members to other workers. The worker waits for that store like for a
-// running attempt (internal/agent/attempts/drain.go).
+// Every planned end of a worker begins with a drain: an operator's order, SIGTERM, the stop of its
+// node, and the end of its lifetime. From the level PlannedEnds on, a draining worker still gets
+// the tasks that continue its working copies, and the loop stores after the present round. The next
+// round is an ordinary one, so its tasks take the members to other workers. The worker waits for
+// that store like for a running attempt (internal/agent/attempts/drain.go).
 //
 // A drain can be shorter than a round. So a loop also measures its rounds and stores, and stores
 // while they still fit into the lifetime of each holder. Suppose that a round takes two seconds and a store
@@ -61,9 +61,9 @@ func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
 	return round > timeout || (isTight && isCheap)
 }
 
-// JudgeRound asks for a store if a drafted round has taken too long for a drain. The next round
-// stays in the log, because the state learns too late of the rounds of a fast-path run.
-func (d *DraftHolders) JudgeRound(x *Step, took int64, level uint64) {
+// JudgeRound asks for a store if an uncommitted round has taken too long for a drain. The next
+// round stays in the log, because the state learns too late of the rounds of a fast-path run.
+func (d *WorkingCopyHolders) JudgeRound(x *Step, took int64, level uint64) {
 	h := &x.StoreInterval
 	isTooSlow := func(w *record.Worker) bool { return x.outlastsDrain(w, took) }
 	if level >= since.RequestedStores && d.hasHolder(x, isTooSlow) {
@@ -89,12 +89,12 @@ func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
 	return 0
 }
 
-// DraftHolders knows which workers have the drafts of the loops. It has no records.
+// WorkingCopyHolders knows which workers have the working copies of the loops. It has no records.
 //
 // The placement gives a draining worker nothing, and may have no other worker at all. So the candidates
 // that are bound to such a worker are also listed here, and assignBound serves them first. They still
 // wait for the limits of their queues. The same list has the tasks that pass their queue or full disks.
-type DraftHolders struct {
+type WorkingCopyHolders struct {
 	Steps      *Store
 	Workers    *workers.List
 	Namespaces *namespaces.Store
@@ -104,16 +104,17 @@ type DraftHolders struct {
 }
 
 // Of returns the holder of a namespace, or nil.
-func (d *DraftHolders) Of(name string) *record.Worker {
+func (d *WorkingCopyHolders) Of(name string) *record.Worker {
 	if holder := d.Workers.Holder(d.Namespaces.Get(name)); holder != nil {
 		return holder.Owner.(*record.Worker)
 	}
 	return nil
 }
 
-// isBound reports whether a task must continue a draft although the placement would not offer it to the holder.
-func (d *DraftHolders) isBound(t *record.Task, level uint64) bool {
-	if level < since.PlannedEnds || !d.Steps.HasDraft(t) {
+// isBound reports whether a task must continue a working copy although the placement would not
+// offer it to the holder.
+func (d *WorkingCopyHolders) isBound(t *record.Task, level uint64) bool {
+	if level < since.PlannedEnds || !d.Steps.HasWorkingCopy(t) {
 		return false
 	}
 	w := d.Of(t.Namespace)
@@ -123,9 +124,9 @@ func (d *DraftHolders) isBound(t *record.Task, level uint64) bool {
 	return w != nil && (w.Drain || d.PassesFullDisks(level) || d.PassesQueue(t, level))
 }
 
-// TakesNextTask reports whether the holder of a draft gets the task that continues it. A holder that is
-// set aside for this work gets it too, but only until the next store.
-func (d *DraftHolders) TakesNextTask(t *record.Task, at record.Moment) bool {
+// TakesNextTask reports whether the holder of a working copy gets the task that continues it. A
+// holder that is set aside for this work gets it too, but only until the next store.
+func (d *WorkingCopyHolders) TakesNextTask(t *record.Task, at record.Moment) bool {
 	w := d.Of(t.Namespace)
 	switch {
 	case w == nil:
@@ -144,14 +145,14 @@ func (d *DraftHolders) TakesNextTask(t *record.Task, at record.Moment) bool {
 }
 
 // FollowCandidate lists a candidate if it is bound.
-func (d *DraftHolders) FollowCandidate(t *record.Task, level uint64) {
+func (d *WorkingCopyHolders) FollowCandidate(t *record.Task, level uint64) {
 	if d.isBound(t, level) {
 		d.bound = append(d.bound, t)
 	}
 }
 
 // TakeBound empties the list, and returns the bound candidates in the order that they have after Load.
-func (d *DraftHolders) TakeBound(level uint64) []*record.Task {
+func (d *WorkingCopyHolders) TakeBound(level uint64) []*record.Task {
 	if len(d.bound) == 0 && !d.Workers.MayBind { // every command asks
 		return nil
 	}
@@ -166,9 +167,9 @@ func (d *DraftHolders) TakeBound(level uint64) []*record.Task {
 }
 
 // firstTasks returns the first task in the line of each member of an open store interval.
-func (d *DraftHolders) firstTasks() (list []*record.Task) {
+func (d *WorkingCopyHolders) firstTasks() (list []*record.Task) {
 	for _, x := range d.Steps.Loops {
-		for position := range x.StoreInterval.Drafts {
+		for position := range x.StoreInterval.WorkingCopies {
 			if t := d.Namespaces.Head(x.Group[position]); t != nil {
 				list = append(list, t)
 			}
@@ -177,13 +178,14 @@ func (d *DraftHolders) firstTasks() (list []*record.Task) {
 	return list
 }
 
-// DraftsOn returns the number of drafts that a loop would lose with a worker. With nil, it counts those whose worker is gone.
-func (d *DraftHolders) DraftsOn(x *Step, w *record.Worker) (count int) {
+// WorkingCopiesOn returns the number of working copies that a loop would lose with a worker. With
+// nil, it counts those whose worker is gone.
+func (d *WorkingCopyHolders) WorkingCopiesOn(x *Step, w *record.Worker) (count int) {
 	h := &x.StoreInterval
 	if !h.CanBeLost() {
 		return 0
 	}
-	for position, tasks := range h.Drafts {
+	for position, tasks := range h.WorkingCopies {
 		if tasks == 0 || d.Of(x.Group[position]) != w {
 			continue
 		}
@@ -196,15 +198,17 @@ func (d *DraftHolders) DraftsOn(x *Step, w *record.Worker) (count int) {
 }
 
 // isPaused reports whether the queue of a loop's parts is paused.
-func (d *DraftHolders) isPaused(x *Step) bool { return d.isQueuePaused(x.Task.Options.QueueName()) }
+func (d *WorkingCopyHolders) isPaused(x *Step) bool {
+	return d.isQueuePaused(x.Task.Options.QueueName())
+}
 
-func (d *DraftHolders) isQueuePaused(name string) bool {
+func (d *WorkingCopyHolders) isQueuePaused(name string) bool {
 	q := d.Workers.Placement.Queue(name)
 	return q != nil && q.IsPaused()
 }
 
 // IsHeldByPause reports whether a loop cannot store before somebody resumes its queue.
-func (d *DraftHolders) IsHeldByPause(x *Step, level uint64) bool {
+func (d *WorkingCopyHolders) IsHeldByPause(x *Step, level uint64) bool {
 	if !d.isPaused(x) || x.RunsNoCode(level) {
 		return false
 	}
@@ -217,34 +221,34 @@ func (d *DraftHolders) IsHeldByPause(x *Step, level uint64) bool {
 
 // FollowReturn gives up the store intervals whose tasks a draining worker returns, because its time
 // is over. It would only return them again. A worker that lacks a namespace reports its own cause.
-func (d *DraftHolders) FollowReturn(c *record.Return, at record.Moment) {
+func (d *WorkingCopyHolders) FollowReturn(c *record.Return, at record.Moment) {
 	w := d.Workers.Draining(c.Worker, c.Incarnation)
 	if at.Level < since.PlannedEnds || w == nil || c.LacksNamespace {
 		return
 	}
 	for _, a := range c.Attempts {
-		if t := d.Tasks.AttemptOn(w, a); t != nil && d.Steps.HasDraft(t) {
+		if t := d.Tasks.AttemptOn(w, a); t != nil && d.Steps.HasWorkingCopy(t) {
 			d.loseToEarlyEnd(d.Steps.Of(t), w, at)
 		}
 	}
 }
 
-// FollowLoss gives up the store intervals with a draft on a worker that has announced its end, and
-// is gone.
-func (d *DraftHolders) FollowLoss(c *record.WorkerLost, at record.Moment) {
+// FollowLoss gives up the store intervals with a working copy on a worker that has announced its
+// end, and is gone.
+func (d *WorkingCopyHolders) FollowLoss(c *record.WorkerLost, at record.Moment) {
 	w := d.Workers.Draining(c.Worker, c.Incarnation)
 	if at.Level < since.PlannedEnds || w == nil || w.Order.Drained {
 		return
 	}
 	for _, x := range d.Steps.Loops {
-		if d.DraftsOn(x, w) > 0 {
+		if d.WorkingCopiesOn(x, w) > 0 {
 			d.loseToEarlyEnd(x, w, at)
 		}
 	}
 }
 
 // loseToEarlyEnd gives up a store interval, and names the way to give the next worker enough time.
-func (d *DraftHolders) loseToEarlyEnd(x *Step, w *record.Worker, at record.Moment) {
+func (d *WorkingCopyHolders) loseToEarlyEnd(x *Step, w *record.Worker, at record.Moment) {
 	remedy := "give it a longer --drain-timeout"
 	switch {
 	case d.IsHeldByPause(x, at.Level):
@@ -264,7 +268,7 @@ func (d *DraftHolders) loseToEarlyEnd(x *Step, w *record.Worker, at record.Momen
 //
 //  1. StoresBefore names the loops that the command concerns.
 //  2. StoreLoops lets them store after the present round, and keeps their rounds ordinary for a moment.
-//  3. The leader proposes the command when none of them has drafts any more.
+//  3. The leader proposes the command when none of them has working copies any more.
 //
 // The command itself keeps its rules. A node that stops asks in the same way for all loops.
 //
@@ -276,7 +280,7 @@ func (l *Store) StoreLoops(c *record.StoreLoops, at record.Moment) record.Result
 		return record.Refuse(record.Invalid, "a store can be requested only from feature level %d on", since.RequestedStores)
 	}
 	for _, id := range c.Loops {
-		if x := l.Open[id]; x != nil && x.MayDraft() {
+		if x := l.Open[id]; x != nil && x.MayHaveWorkingCopies() {
 			l.requestStore(x, at.Now)
 		}
 	}
@@ -288,14 +292,15 @@ func (l *Store) requestStore(x *Step, now int64) {
 	l.Touch(x)
 }
 
-// MayDraft reports whether a loop has drafts, or can begin some without a further command.
-func (x *Step) MayDraft() bool {
+// MayHaveWorkingCopies reports whether a loop has working copies, or can begin some without a
+// further command.
+func (x *Step) MayHaveWorkingCopies() bool {
 	return x.StoreInterval.CanBeLost() || (x.StoreInterval.Every != 0 && x.NeedsItsToken() && !x.HasFailed())
 }
 
 // ConcernOf returns a function that reports whether a command could cost a loop its store interval.
 // It returns nil for most commands.
-func (d *DraftHolders) ConcernOf(command record.Command, tokens *access.TokenList) func(*Step) bool {
+func (d *WorkingCopyHolders) ConcernOf(command record.Command, tokens *access.TokenList) func(*Step) bool {
 	usesWorkerOf := func(x *Step, token string) bool {
 		return d.hasHolder(x, func(w *record.Worker) bool { return w.By == token })
 	}
@@ -304,7 +309,7 @@ func (d *DraftHolders) ConcernOf(command record.Command, tokens *access.TokenLis
 		return func(*Step) bool { return true }
 	case *record.Deploy:
 		return func(x *Step) bool { return slices.ContainsFunc(x.Group, c.TakesOver) }
-	case *record.OpenStep: // only the leader knows the round of a fast-path run, and no draft can go back
+	case *record.OpenStep: // only the leader knows the round of a fast-path run, and no working copy can go back
 		return func(x *Step) bool { return x.ID == c.ID && x.Round <= c.Rounds && c.Rounds < x.Rounds }
 	case *record.SetQueue:
 		return func(x *Step) bool { return c.Restricts() && x.usesQueue(c.Name) }
@@ -325,21 +330,21 @@ func (x *Step) usesQueue(name string) bool {
 }
 
 // hasHolder reports whether a worker with a member of a loop matches.
-func (d *DraftHolders) hasHolder(x *Step, matches func(*record.Worker) bool) bool {
+func (d *WorkingCopyHolders) hasHolder(x *Step, matches func(*record.Worker) bool) bool {
 	return slices.ContainsFunc(x.Group, func(name string) bool {
 		w := d.Of(name)
 		return w != nil && matches(w)
 	})
 }
 
-// CanStillStore reports whether a loop has drafts, and has lost none of their workers.
-func (d *DraftHolders) CanStillStore(x *Step) bool {
-	hasDrafts := slices.ContainsFunc(x.StoreInterval.Drafts, func(tasks uint64) bool { return tasks > 0 })
-	return x.StoreInterval.CanBeLost() && hasDrafts && d.DraftsOn(x, nil) == 0
+// CanStillStore reports whether a loop has working copies, and has lost none of their workers.
+func (d *WorkingCopyHolders) CanStillStore(x *Step) bool {
+	hasWorkingCopies := slices.ContainsFunc(x.StoreInterval.WorkingCopies, func(tasks uint64) bool { return tasks > 0 })
+	return x.StoreInterval.CanBeLost() && hasWorkingCopies && d.WorkingCopiesOn(x, nil) == 0
 }
 
 // ThreatTo returns the reason why a loop's next round or its store could be held up, or NoCause.
-func (d *DraftHolders) ThreatTo(x *Step, access *access.Control, at record.Moment) record.StoreCause {
+func (d *WorkingCopyHolders) ThreatTo(x *Step, access *access.Control, at record.Moment) record.StoreCause {
 	if at.Level < since.RequestedStores {
 		return record.NoCause
 	}
@@ -369,37 +374,40 @@ func (x *Step) RunsNoCode(level uint64) bool {
 	return level >= since.RequestedStores && (x.StoreInterval.Phase == record.Storing || x.StoreInterval.IsIn(record.ReportingFastPath))
 }
 
-// PassesQueue reports whether a task with a draft starts despite the pause or the limits of its queue.
-func (d *DraftHolders) PassesQueue(t *record.Task, level uint64) bool {
+// PassesQueue reports whether a task with a working copy starts despite the pause or the limits of
+// its queue.
+func (d *WorkingCopyHolders) PassesQueue(t *record.Task, level uint64) bool {
 	return t.IsPart() && d.Steps.Of(t).RunsNoCode(level) && d.restricts(t.Options)
 }
 
 // restricts reports whether a pause or a limit applies to the tasks with some options.
-func (d *DraftHolders) restricts(o *record.TaskOptions) bool {
+func (d *WorkingCopyHolders) restricts(o *record.TaskOptions) bool {
 	return d.Workers.Placement.Queue(o.QueueName()).Restricts(o.Key)
 }
 
-// PassesFullDisks reports whether the tasks with drafts start although the disks are full. Full disks
-// cannot wait for a store, so the rest of the round and the store count as running attempts.
-func (d *DraftHolders) PassesFullDisks(level uint64) bool {
+// PassesFullDisks reports whether the tasks with working copies start although the disks are full.
+// Full disks cannot wait for a store, so the rest of the round and the store count as running
+// attempts.
+func (d *WorkingCopyHolders) PassesFullDisks(level uint64) bool {
 	return level >= since.RequestedStores && *d.Full != ""
 }
 
 // StoreBeforePausedMessage asks for a store before the superstep of a new message whose queue is
 // paused.
-func (d *DraftHolders) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
-	if level >= since.RequestedStores && x.StoreInterval.Phase == record.Drafting && d.isQueuePaused(t.Options.QueueName()) {
+func (d *WorkingCopyHolders) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
+	if level >= since.RequestedStores && x.StoreInterval.Phase == record.Computing && d.isQueuePaused(t.Options.QueueName()) {
 		x.StoreInterval.Wanted = record.ByMessage
 	}
 }
 
-// overdraft is the multiple of its limit up to which the account of memory takes the messages of drafts.
+// overdraft is the multiple of its limit up to which the account of memory takes the messages of
+// working copies.
 const overdraft = 2
 
 // TakesDespiteMemory reports whether a report counts although its messages should wait for memory.
-// A draft cannot take its task back, so the loop stores before their superstep instead.
+// A working copy cannot take its task back, so the loop stores before their superstep instead.
 func (l *Store) TakesDespiteMemory(t *record.Task, used, limit, level uint64) bool {
-	if level < since.RequestedStores || !l.HasDraft(t) || used >= overdraft*limit {
+	if level < since.RequestedStores || !l.HasWorkingCopy(t) || used >= overdraft*limit {
 		return false
 	}
 	l.StoreIntervalOf(t).StoreInterval.Wanted = record.ByMessage
@@ -408,7 +416,7 @@ func (l *Store) TakesDespiteMemory(t *record.Task, used, limit, level uint64) bo
 
 // exitPlan has the facts with which a loop stores in time. It is zero below the level RequestedStores.
 type exitPlan struct {
-	ordinaryUntil int64 // log time before which no round runs on drafts
+	ordinaryUntil int64 // log time before which no round runs on working copies
 	lastStore     int64 // its duration; unlike LoopPace.Store, it never includes the code of a round
 }
 
@@ -427,13 +435,13 @@ func (x *Step) MeasureStore(at record.Moment) {
 	}
 }
 
-// A draining worker waits for the store of its drafts (drain.go), and that store needs a complete
-// round. A round is stranded if one of its tasks has no worker to run on. The placement would
-// notice that only when a further worker joins, so the loop gives such a store interval up by
+// A draining worker waits for the store of its working copies (drain.go), and that store needs a
+// complete round. A round is stranded if one of its tasks has no worker to run on. The placement
+// would notice that only when a further worker joins, so the loop gives such a store interval up by
 // itself.
 
 // FollowObstacles follows each accepted command.
-func (d *DraftHolders) FollowObstacles(command record.Command, at record.Moment) {
+func (d *WorkingCopyHolders) FollowObstacles(command record.Command, at record.Moment) {
 	switch c := command.(type) {
 	case *record.SetQueue, *record.SetFull:
 		d.Workers.MayBind = true
@@ -446,38 +454,39 @@ func (d *DraftHolders) FollowObstacles(command record.Command, at record.Moment)
 }
 
 // dropStranded gives up the stranded store intervals for which a worker waits.
-func (d *DraftHolders) dropStranded(c record.Command, at record.Moment) {
+func (d *WorkingCopyHolders) dropStranded(c record.Command, at record.Moment) {
 	if at.Level < since.PlannedEnds || !d.mayStrand(c) {
 		return
 	}
 	for _, x := range d.Steps.Loops {
-		waits := func(w *record.Worker) bool { return w.Drain && d.DraftsOn(x, w) > 0 }
+		waits := func(w *record.Worker) bool { return w.Drain && d.WorkingCopiesOn(x, w) > 0 }
 		switch {
 		case !x.StoreInterval.CanBeLost() || !slices.ContainsFunc(d.Workers.List, waits):
 		case d.lacksWorkerForFirstRound(x): // no complete round is dropped, so this is no loss
 			d.Steps.AbandonStoreInterval(x, at.Now)
-		case d.DraftsOn(x, nil) > 0:
+		case d.WorkingCopiesOn(x, nil) > 0:
 			d.Steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost while another one drained", at.Now)
 		}
 	}
 }
 
 // mayStrand reports whether a command can take a worker from a store interval, or give a draining
-// worker a new draft.
-func (d *DraftHolders) mayStrand(command record.Command) bool {
+// worker a new working copy.
+func (d *WorkingCopyHolders) mayStrand(command record.Command) bool {
 	switch c := command.(type) {
 	case *record.DrainWorker, *record.OrderWorker, *record.WorkerLost, *record.WorkerSilent, *record.WorkerUp, *record.RaiseLevel:
 		return true
 	case *record.Return:
 		return d.Workers.Draining(c.Worker, c.Incarnation) != nil
 	case *record.Complete:
-		return c.StoreInterval != 0 && c.Draft == 0 && d.Workers.Draining(c.Worker, c.Incarnation) != nil
+		return c.StoreInterval != 0 && c.WorkingCopy == 0 && d.Workers.Draining(c.Worker, c.Incarnation) != nil
 	}
 	return false
 }
 
-// lacksWorkerForFirstRound reports whether a member has yet to begin its draft, and no worker would take it.
-func (d *DraftHolders) lacksWorkerForFirstRound(x *Step) bool {
+// lacksWorkerForFirstRound reports whether a member has yet to begin its working copy, and no
+// worker would take it.
+func (d *WorkingCopyHolders) lacksWorkerForFirstRound(x *Step) bool {
 	own := x.Task.Options
 	takesMembers := func(w *record.Worker) bool {
 		return !w.Drain && w.Slots > 0 && w.Place.Meets(own.Needs) && w.Offer.Covers(own.Requires.ForPlacement().Amounts)
@@ -485,7 +494,7 @@ func (d *DraftHolders) lacksWorkerForFirstRound(x *Step) bool {
 	if slices.ContainsFunc(d.Workers.List, takesMembers) {
 		return false
 	}
-	for position, tasks := range x.StoreInterval.Drafts {
+	for position, tasks := range x.StoreInterval.WorkingCopies {
 		if tasks > 0 {
 			continue
 		}

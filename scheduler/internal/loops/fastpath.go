@@ -24,7 +24,7 @@ import (
 // Suppose that c3 sends a message with a priority in the second superstep of round 40. The leader
 // ends the fast-path run with that superstep. The parts of round 40 then submit all messages of the
 // superstep, and the log delivers them in the usual order. Round 41 can open the next fast-path
-// run, on the same drafts.
+// run, on the same working copies.
 //
 //	fastpath.go     which loops use the fast path
 //	fastpath.go  the command of the leader
@@ -170,9 +170,9 @@ func HindersFastPath(l *access.TokenList, w *record.Worker, x *Step) bool {
 
 // CanUseFastPath reports whether all workers that have or may get the members of a store interval
 // can take part in a fast-path run. The first tasks of an interval can run anywhere.
-func (d *DraftHolders) CanUseFastPath(x *Step, tokens *access.TokenList) bool {
+func (d *WorkingCopyHolders) CanUseFastPath(x *Step, tokens *access.TokenList) bool {
 	hinders := func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }
-	if !slices.Contains(x.StoreInterval.Drafts, 0) {
+	if !slices.Contains(x.StoreInterval.WorkingCopies, 0) {
 		holders, areAll := d.holdersOf(x)
 		return areAll && !slices.ContainsFunc(holders, hinders)
 	}
@@ -187,7 +187,7 @@ func (x *Step) couldUse(w *record.Worker) bool {
 }
 
 // holdersOf returns the workers with members of a loop, and reports whether each member has one.
-func (d *DraftHolders) holdersOf(x *Step) (holders []*record.Worker, areAll bool) {
+func (d *WorkingCopyHolders) holdersOf(x *Step) (holders []*record.Worker, areAll bool) {
 	seen := map[*record.Worker]bool{}
 	for _, name := range x.Group {
 		w := d.Of(name)
@@ -204,7 +204,7 @@ func (d *DraftHolders) holdersOf(x *Step) (holders []*record.Worker, areAll bool
 
 // BeginFastPath follows the success of all opening tasks, and reports whether the leader takes
 // over. If a worker that has joined meanwhile hinders that, the round begins again in the log.
-func (d *DraftHolders) BeginFastPath(x *Step, tokens *access.TokenList, now int64) bool {
+func (d *WorkingCopyHolders) BeginFastPath(x *Step, tokens *access.TokenList, now int64) bool {
 	holders, _ := d.holdersOf(x) // the leader notices a lost one
 	if slices.ContainsFunc(holders, func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }) {
 		d.Steps.AbandonStoreInterval(x, now)
@@ -239,7 +239,7 @@ func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) rec
 		return record.Result{Code: record.Duplicate}
 	case !isNext || !fits(c, x):
 		lost = "the leader has miscounted the rounds since the last store"
-	case c.Round > x.Rounds: // the state has not known this round when it accepted the new number, and no draft can go back
+	case c.Round > x.Rounds: // the state has not known this round when it accepted the new number, and no working copy can go back
 		lost = "a command has lowered its rounds below the round that it had reached"
 	default:
 		l.recordProgress(x, c, at)

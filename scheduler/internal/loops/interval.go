@@ -16,8 +16,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// StoreIntervalOf returns the loop of a live task if that task runs on a draft. Only members run
-// tasks in a store interval, because the loop stores before any other message enters a line.
+// StoreIntervalOf returns the loop of a live task if that task runs on a working copy. Only members
+// run tasks in a store interval, because the loop stores before any other message enters a line.
 func (l *Store) StoreIntervalOf(t *record.Task) *Step {
 	if x := l.Of(t); x != nil && x.StoreInterval.IsOpen() {
 		return x
@@ -26,21 +26,22 @@ func (l *Store) StoreIntervalOf(t *record.Task) *Step {
 }
 
 // FollowMessage asks for a store before the superstep of a new message, unless that can run on a
-// draft.
+// working copy.
 func (x *Step) FollowMessage(t *record.Task, level uint64) {
 	h, fallsBack := &x.StoreInterval, level >= since.DefaultStoreIntervals
-	matters := h.Phase == record.Drafting || (fallsBack && h.Every != 0)
+	matters := h.Phase == record.Computing || (fallsBack && h.Every != 0)
 	if !matters {
 		return
 	}
 	bringsCode := fallsBack && hasSource(t.Body) // no worker has checked whether it can wait
-	if bringsCode || !x.suitsDraft(t) {
+	if bringsCode || !x.suitsWorkingCopy(t) {
 		h.Wanted = record.ByMessage
 	}
 }
 
-// suitsDraft reports whether a message stays in the group, and can run wherever the parts can.
-func (x *Step) suitsDraft(t *record.Task) bool {
+// suitsWorkingCopy reports whether a message stays in the group, and can run wherever the parts
+// can.
+func (x *Step) suitsWorkingCopy(t *record.Task) bool {
 	own, part := t.Options, x.Task.Options
 	if !x.Has(t.Namespace) || t.IsTransaction() || own.Work != part.Work {
 		return false
@@ -53,9 +54,9 @@ func (x *Step) suitsDraft(t *record.Task) bool {
 	return !asksForMore && len(own.After) == 0
 }
 
-// MisplacesDraft reports whether a task would begin a draft or a fast-path run on a worker that
-// cannot keep it. Such a worker has joined after the store interval began.
-func (l *Store) MisplacesDraft(t *record.Task, w *record.Worker) bool {
+// MisplacesWorkingCopy reports whether a task would begin a working copy or a fast-path run on a
+// worker that cannot keep it. Such a worker has joined after the store interval began.
+func (l *Store) MisplacesWorkingCopy(t *record.Task, w *record.Worker) bool {
 	x := l.StoreIntervalOf(t)
 	if x == nil {
 		return false
@@ -67,11 +68,11 @@ func DescribeLostHolder(member string) string {
 	return "the worker that had namespace " + member + " was lost or takes no more tasks"
 }
 
-// HasDraft reports whether a task must continue a draft. The first task of a store interval can run
-// anywhere.
-func (l *Store) HasDraft(t *record.Task) bool {
+// HasWorkingCopy reports whether a task must continue a working copy. The first task of a store
+// interval can run anywhere.
+func (l *Store) HasWorkingCopy(t *record.Task) bool {
 	x := l.StoreIntervalOf(t)
-	return x != nil && x.StoreInterval.Drafts[x.Positions[t.Namespace]] > 0
+	return x != nil && x.StoreInterval.WorkingCopies[x.Positions[t.Namespace]] > 0
 }
 
 // ExplainedStreak is the number of successive stored rounds from which the user learns their cause.
@@ -150,7 +151,7 @@ func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.Ch
 }
 
 // MeasureRound follows the success of a round, before its clock stops.
-func (d *DraftHolders) MeasureRound(x *Step, at record.Moment) {
+func (d *WorkingCopyHolders) MeasureRound(x *Step, at record.Moment) {
 	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
 	if at.Level >= since.DefaultStoreIntervals && h.Every != 0 && h.Pace.Since != 0 {
 		took := at.Now - h.Pace.Since
@@ -166,7 +167,7 @@ func (d *DraftHolders) MeasureRound(x *Step, at record.Moment) {
 }
 
 // noticeWaste tells the user once if a setting keeps a loop with the default interval from most of its speed.
-func (d *DraftHolders) noticeWaste(x *Step, took int64, at record.Moment) {
+func (d *WorkingCopyHolders) noticeWaste(x *Step, took int64, at record.Moment) {
 	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
 	hasSetting := h.Cause == record.ByOpenWorker || (h.Cause == record.ByShortage && h.Shortage.Lasts())
 	if !c.IsDefault || c.HasNoticed || !hasSetting || h.IsOpen() {
@@ -218,7 +219,8 @@ func (x *Step) Fallback(lastRound record.StoreCause, workers []*record.Worker) r
 	return record.NoCause
 }
 
-// objectionTo returns the reason why a loop with the default interval keeps no draft on a worker, or NoCause.
+// objectionTo returns the reason why a loop with the default interval keeps no working copy on a
+// worker, or NoCause.
 func (x *Step) objectionTo(w *record.Worker) record.StoreCause {
 	_, lacksSandbox := kinds.NoSandboxIn(w.Has)
 	switch {
@@ -243,7 +245,8 @@ func (x *Step) StagedKey(position int) string {
 	return string(binary.BigEndian.AppendUint32(key, uint32(position)))
 }
 
-// IsStoreTask reports whether a live task of a loop only reports a draft. The round's parts have ended by then.
+// IsStoreTask reports whether a live task of a loop only reports a working copy. The round's parts
+// have ended by then.
 func (x *Step) IsStoreTask(t *record.Task) bool {
 	return x.StoreInterval.Phase == record.Storing && t.IsPart()
 }
@@ -255,7 +258,7 @@ func (l *Store) BeginStore(x *Step, at record.Moment) {
 	l.Changed(x, at.Now)
 }
 
-// StoreID returns the ID of the task that reports the draft of a member.
+// StoreID returns the ID of the task that reports the working copy of a member.
 func (x *Step) StoreID(position int) string {
 	return x.ID + "/s" + strconv.FormatUint(x.StoreInterval.Number, 36) + "-" + strconv.Itoa(position)
 }
@@ -354,8 +357,8 @@ func hasSource(body []byte) (has bool) {
 // again, and its rare events would become rarer. So from the level DefaultStoreIntervals on, the
 // task succeeds, and the interval buffers its subtasks, its timers and the removal of its
 // namespace. The loop stores after that superstep, and these effects begin in the command that
-// decides the store. A removal empties the draft at once, so the store has only what later messages
-// of that superstep have created.
+// decides the store. A removal empties the working copy at once, so the store has only what later
+// messages of that superstep have created.
 //
 // Suppose that c3 sets a timer in round 50. The tasks that end after it in that superstep may send
 // messages, and these must keep their place behind those of c3. So the store interval buffers the
@@ -463,14 +466,15 @@ func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) 
 // outgrowsStoreInterval reports whether a task has done what no store interval can buffer. n is its
 // namespace.
 //
-// A task that waits or lacks an import has spoilt its draft, but workers begin no draft with such
-// code (Complete.Undraftable). A buffered removal would cancel the messages of its namespace to
-// itself too late. The calls of a fast-path run are no tasks, so no subtask can depend on them.
-func (d *DraftHolders) outgrowsStoreInterval(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
+// A task that waits or lacks an import has spoilt its working copy, but workers begin no working
+// copy with such code (Complete.Undraftable). A buffered removal would cancel the messages of its
+// namespace to itself too late. The calls of a fast-path run are no tasks, so no subtask can depend
+// on them.
+func (d *WorkingCopyHolders) outgrowsStoreInterval(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
 	switch {
 	case c.Status == record.Blocked, c.Status == record.Incomplete:
 		return true
-	case c.Status == record.DraftLost:
+	case c.Status == record.WorkingCopyLost:
 		return c.Undraftable
 	case c.Status != record.Success:
 		return false
@@ -498,8 +502,8 @@ func (x *Step) DependsOnCall(subtasks []*record.Submit) bool {
 	return false
 }
 
-// The committed items of a member are outdated while it has a draft. So any other task for that
-// member, such as a cell, a set or a timer, waits outside the line as a deferred task, and the
+// The committed items of a member are outdated while it has a working copy. So any other task for
+// that member, such as a cell, a set or a timer, waits outside the line as a deferred task, and the
 // loop's tasks pass it. The store interval then ends with its round, and the rounds are ordinary
 // while a member has such a task.
 //

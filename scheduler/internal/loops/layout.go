@@ -19,13 +19,13 @@ import (
 type site struct {
 	Allocation
 	placement.Room
-	on        *record.Worker
-	before    Allocation
-	members   int  // that it holds
-	drafts    int  // members that cannot move
-	suitsAll  bool // each member can move there
-	ceiling   int  // the most slots that leave room for each waiting task
-	outranked bool // a task with a higher priority waits for it
+	on            *record.Worker
+	before        Allocation
+	members       int  // that it holds
+	workingCopies int  // members that cannot move
+	suitsAll      bool // each member can move there
+	ceiling       int  // the most slots that leave room for each waiting task
+	outranked     bool // a task with a higher priority waits for it
 }
 
 // Division is the state of one review.
@@ -38,9 +38,9 @@ type Division struct {
 	limit   int          // of the concurrency of the loop's parts, or 0
 	strayed bool         // a member of the open store interval is on no site
 	runs    bool         // a connected worker can be running a task of the loop
-	cutOff  bool         // a silent worker has a draft of the loop
+	cutOff  bool         // a silent worker has a working copy of the loop
 	crowded bool         // the loops with its priority outnumber their slots
-	silent  []Allocation // the present allocations on the silent workers with drafts
+	silent  []Allocation // the present allocations on the silent workers with working copies
 }
 
 // probeOf returns a task that asks for the same workers as the first part of a loop.
@@ -65,13 +65,13 @@ func (f *SlotReservations) survey(x *Step, at record.Moment) *Division {
 	if !probe.DeployedPool().IsOrdinary() && probe.Requirements() == nil { // its parts have slots of their own
 		return d
 	}
-	members, drafts := f.countMembers(x)
+	members, workingCopies := f.countMembers(x)
 	needs, avoided, admits := probe.Needs(), f.Health.Avoided(probe), f.admitsGroup(x, probe)
 	allocated := 0
 	for _, w := range f.Workers.List {
 		if w.Silent() { // the farm can wait for it for hours, so its tasks do not count as running
-			d.cutOff = d.cutOff || drafts[w] > 0
-			if before := x.SlotReservation.AllocationOn(w.ID); x.HoldsAnchors(at.Level) && drafts[w] > 0 && before.Slots > 0 {
+			d.cutOff = d.cutOff || workingCopies[w] > 0
+			if before := x.SlotReservation.AllocationOn(w.ID); x.HoldsAnchors(at.Level) && workingCopies[w] > 0 && before.Slots > 0 {
 				d.silent = append(d.silent, before)
 			}
 			continue
@@ -82,7 +82,7 @@ func (f *SlotReservations) survey(x *Step, at record.Moment) *Division {
 			d.runs = d.runs || f.startsTaskOf(x, w)
 			continue
 		}
-		site := &site{on: w, before: x.SlotReservation.AllocationOn(w.ID), members: members[w], drafts: drafts[w], suitsAll: suitsAll, ceiling: math.MaxInt}
+		site := &site{on: w, before: x.SlotReservation.AllocationOn(w.ID), members: members[w], workingCopies: workingCopies[w], suitsAll: suitsAll, ceiling: math.MaxInt}
 		site.Room = w.Place.RoomFor(x.AsTenant(), x.Task.Priority, d.each)
 		if !suitsAll {
 			site.Open = min(site.Open, site.members)
@@ -108,17 +108,18 @@ func (f *SlotReservations) startsTaskOf(x *Step, w *record.Worker) bool {
 	return w.Place.IsUsedBy(x.AsTenant()) && slices.ContainsFunc(w.Tasks, isFirst)
 }
 
-// countMembers returns the numbers of a loop's members by their holders, and of those among them that have begun a draft.
-func (f *SlotReservations) countMembers(x *Step) (members, drafts map[*record.Worker]int) {
-	members, drafts = map[*record.Worker]int{}, map[*record.Worker]int{}
+// countMembers returns the numbers of a loop's members by their holders, and of those among them
+// that have begun a working copy.
+func (f *SlotReservations) countMembers(x *Step) (members, workingCopies map[*record.Worker]int) {
+	members, workingCopies = map[*record.Worker]int{}, map[*record.Worker]int{}
 	for position, name := range x.Group {
 		w := f.Of(name)
 		members[w]++
-		if x.StoreInterval.IsOpen() && (x.StoreInterval.Drafts[position] > 0 || f.Namespaces.GetOrEmpty(name).Running > 0) {
-			drafts[w]++
+		if x.StoreInterval.IsOpen() && (x.StoreInterval.WorkingCopies[position] > 0 || f.Namespaces.GetOrEmpty(name).Running > 0) {
+			workingCopies[w]++
 		}
 	}
-	return members, drafts
+	return members, workingCopies
 }
 
 // admitsGroup returns a function that reports whether the token of a worker applies to all parts of a loop.
@@ -146,7 +147,7 @@ func (d *Division) isWorking() bool {
 		return true
 	}
 	if d.loop.StoreInterval.IsIn(record.OnFastPath) {
-		isFilled := func(s *site) bool { return s.drafts > 0 && s.Vacant == 0 }
+		isFilled := func(s *site) bool { return s.workingCopies > 0 && s.Vacant == 0 }
 		return !d.cutOff && !slices.ContainsFunc(d.sites, isFilled)
 	}
 	return d.runs
@@ -157,11 +158,11 @@ func (d *Division) isWorking() bool {
 // still counts one other party, so that a new task gets the next free slot without a review. The loop
 // uses the slots beyond its share for as long as nobody else wants them.
 //
-// Suppose that a loop has drafts on four workers with one slot each, and a map arrives. The loop's
-// share is the first two workers. The other two are anchored: the map must wait for them, and the
-// loop learns that it must leave. It stores after its round, and the next store interval lays all
-// members out on the first two workers. A share consists of whole workers where possible, because a
-// worker does not know whose turn it is.
+// Suppose that a loop has working copies on four workers with one slot each, and a map arrives. The
+// loop's share is the first two workers. The other two are anchored: the map must wait for them,
+// and the loop learns that it must leave. It stores after its round, and the next store interval
+// lays all members out on the first two workers. A share consists of whole workers where possible,
+// because a worker does not know whose turn it is.
 //
 // If the loops outnumber the slots, they are a crowd. They keep all slots but one in common, take
 // turns in them, and begin no store interval. So all of them advance alike, and other tasks have a
@@ -320,7 +321,7 @@ func (d *Division) fill(share, wanted int) {
 		}
 	}
 	raiseTo(func(s *site) int { return min(s.members, s.Free) })
-	raiseTo(func(s *site) int { return s.drafts })
+	raiseTo(func(s *site) int { return s.workingCopies })
 	raiseTo(func(s *site) int { return s.Free })
 	raiseTo(func(s *site) int { return s.before.Slots })
 	raiseTo(func(s *site) int { return s.Open })
@@ -411,9 +412,9 @@ func (d *Division) slotReservation(at record.Moment) slotReservation {
 		h.crowded, h.crowdSlots = true, d.crowdSlots()
 	}
 	for _, s := range d.sites {
-		awaitsDrafts := d.loop.StoreInterval.IsOpen() && s.members > 0 && s.Usable > 0
-		s.anchored = d.limit == 0 && (s.drafts > 0 || awaitsDrafts)
-		s.Slots = max(s.Slots, min(s.drafts, 1))
+		awaitsWorkingCopies := d.loop.StoreInterval.IsOpen() && s.members > 0 && s.Usable > 0
+		s.anchored = d.limit == 0 && (s.workingCopies > 0 || awaitsWorkingCopies)
+		s.Slots = max(s.Slots, min(s.workingCopies, 1))
 		if s.Slots > 0 {
 			h.Allocations = append(h.Allocations, s.Allocation)
 		}
@@ -426,8 +427,8 @@ func (d *Division) slotReservation(at record.Moment) slotReservation {
 }
 
 // mustLeave reports whether the loop must give way to other work. During a store interval, that is
-// so if other work has its turn on any worker with drafts. Between two store intervals, other work
-// must have its turn on all sites.
+// so if other work has its turn on any worker with working copies. Between two store intervals,
+// other work must have its turn on all sites.
 func (d *Division) mustLeave() bool {
 	if d.limit != 0 || len(d.sites) == 0 {
 		return false
@@ -437,7 +438,7 @@ func (d *Division) mustLeave() bool {
 	}
 	isGivenUp := func(s *site) bool { return s.Usable == 0 && (s.Share == 0 || s.outranked) }
 	if d.loop.StoreInterval.IsOpen() {
-		return slices.ContainsFunc(d.sites, func(s *site) bool { return s.drafts > 0 && isGivenUp(s) })
+		return slices.ContainsFunc(d.sites, func(s *site) bool { return s.workingCopies > 0 && isGivenUp(s) })
 	}
 	return !slices.ContainsFunc(d.sites, func(s *site) bool { return !isGivenUp(s) })
 }
@@ -633,10 +634,10 @@ func blocksOf(quotas []int) (homes layout) {
 	return homes
 }
 
-// beginsDraftOnHolder reports whether the first task of a member in a store interval waits for its
-// holder. A worker returns a task that waits for too long, and after MaxStays returns any worker
-// can take it.
-func (x *Step) beginsDraftOnHolder(t *record.Task, prefer *placement.Preference) bool {
+// beginsWorkingCopyOnHolder reports whether the first task of a member in a store interval waits
+// for its holder. A worker returns a task that waits for too long, and after MaxStays returns any
+// worker can take it.
+func (x *Step) beginsWorkingCopyOnHolder(t *record.Task, prefer *placement.Preference) bool {
 	h := prefer.Holder
 	if h == nil || prefer.Alone || t.Attempt >= namespaces.MaxStays {
 		return false

@@ -171,13 +171,14 @@ func (x *Step) isInRound() bool {
 	return x.Round > x.Done && !isDropping && !x.Ending && !x.Undone
 }
 
-// HasUnstoredRounds reports whether only the drafts of a loop have some of its complete rounds.
+// HasUnstoredRounds reports whether only the working copies of a loop have some of its complete
+// rounds.
 func (x *Step) HasUnstoredRounds() bool {
-	return x.StoreInterval.Phase == record.Storing || (x.StoreInterval.Phase == record.Drafting && x.Round > x.Done+1)
+	return x.StoreInterval.Phase == record.Storing || (x.StoreInterval.Phase == record.Computing && x.Round > x.Done+1)
 }
 
 // CutAllowed refuses to cut a round if the loop could not store the rounds before it.
-func (d *DraftHolders) CutAllowed(x *Step) record.Result {
+func (d *WorkingCopyHolders) CutAllowed(x *Step) record.Result {
 	if x.HasUnstoredRounds() && d.isPaused(x) {
 		const text = `loop %s stops when it has stored its rounds, but its queue is paused: continue with "farm queue resume %s"`
 		return record.Refuse(record.Conflict, text, x.ID, x.Task.Options.QueueName())
@@ -187,7 +188,7 @@ func (d *DraftHolders) CutAllowed(x *Step) record.Result {
 
 // RoundCutter ends the rounds that a stopping loop cannot complete. It has no records.
 type RoundCutter struct {
-	*DraftHolders
+	*WorkingCopyHolders
 	Live        *active.LiveList
 	Checkpoints *blobs.CheckpointList
 	Counters    *record.Counters
@@ -239,13 +240,13 @@ func (r *RoundCutter) lacksWorker(x *Step, at record.Moment) bool {
 func (r *RoundCutter) dropIfHarmless(x *Step, at record.Moment) bool {
 	h := &x.StoreInterval
 	switch {
-	case r.DraftsOn(x, nil) > 0:
+	case r.WorkingCopiesOn(x, nil) > 0:
 		r.Steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost", at.Now)
-	case h.Phase == record.Drafting && !x.HasUnstoredRounds():
+	case h.Phase == record.Computing && !x.HasUnstoredRounds():
 		r.Steps.AbandonStoreInterval(x, at.Now)
 	case h.Phase == record.Closed && r.isUntouched(x):
 		r.Counters.Order++
-		h.Number = r.Counters.Order // the round goes like a store interval without drafts, so its parts get new IDs
+		h.Number = r.Counters.Order // the round goes like a store interval without working copies, so its parts get new IDs
 		h.Enter(record.Discarding)
 		r.Steps.Changed(x, at.Now)
 	default:
@@ -274,7 +275,7 @@ func (r *RoundCutter) AdvanceCut(x *Step, at record.Moment) (mustCancel bool) {
 	case x.Cut.at > at.Now, h.Phase == record.Storing, h.Phase == record.Committing, h.IsIn(record.OnFastPath):
 		return false
 	case r.dropIfHarmless(x, at):
-	case h.Phase == record.Drafting:
+	case h.Phase == record.Computing:
 		h.CatchUp.Last, h.CatchUp.Setbacks = x.Round-1, 0
 		r.Steps.AbandonStoreInterval(x, at.Now)
 	default:

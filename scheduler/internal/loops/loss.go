@@ -9,9 +9,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// A store interval that lacks one draft is worthless, because the other members have sent to it and
-// received from it. So a loss drops all tasks, votes and deltas of the interval, and the loop
-// continues after its stored round. Each loss halves the interval, and each store doubles it again.
+// A store interval that lacks one working copy is worthless, because the other members have sent to
+// it and received from it. So a loss drops all tasks, votes and deltas of the interval, and the
+// loop continues after its stored round. Each loss halves the interval, and each store doubles it
+// again.
 //
 // A task that fails drops the store interval too, see loss.go.
 
@@ -61,7 +62,7 @@ func (l *Store) IsDropped(t *record.Task) bool {
 
 // DropSpoilt gives up a store interval that cannot take the report of one of its tasks, and reports
 // whether it has. checked is the result of the report's checks.
-func (d *DraftHolders) DropSpoilt(x *Step, t *record.Task, c *record.Complete, checked record.Result, at record.Moment) bool {
+func (d *WorkingCopyHolders) DropSpoilt(x *Step, t *record.Task, c *record.Complete, checked record.Result, at record.Moment) bool {
 	hasRunCode := at.Level >= since.DefaultStoreIntervals && !x.IsStoreTask(t)
 	hasRetry := c.Status == record.Failure && checked.Code == record.OK && t.Retries > 0 && !t.Cancelling
 	switch {
@@ -76,7 +77,7 @@ func (d *DraftHolders) DropSpoilt(x *Step, t *record.Task, c *record.Complete, c
 	if cause == "" {
 		return false
 	}
-	if hasRunCode && c.Status == record.DraftLost { // the round may be to blame, for example if it needs too much memory
+	if hasRunCode && c.Status == record.WorkingCopyLost { // the round may be to blame, for example if it needs too much memory
 		x.catchUpToRound(x.Round)
 	}
 	d.Steps.LoseStoreInterval(x, cause, at.Now)
@@ -87,14 +88,14 @@ func (d *DraftHolders) DropSpoilt(x *Step, t *record.Task, c *record.Complete, c
 // "". checked is the result of the report's checks.
 func (x *Step) lossInReport(t *record.Task, c *record.Complete, checked record.Result) string {
 	h := &x.StoreInterval
-	continuesDraft := c.StoreInterval == h.Number && c.Draft == h.Drafts[x.Positions[t.Namespace]]
+	continuesWorkingCopy := c.StoreInterval == h.Number && c.WorkingCopy == h.WorkingCopies[x.Positions[t.Namespace]]
 	if cause := x.lossAroundFastPath(t, c, checked); cause != "" {
 		return cause
 	}
 	switch {
-	case c.Status == record.DraftLost, c.Status.Faulted(), c.Status == record.Elsewhere:
+	case c.Status == record.WorkingCopyLost, c.Status.Faulted(), c.Status == record.Elsewhere:
 		return fmt.Sprintf("worker %s has lost the variables of namespace %s: %s", t.Worker, t.Namespace, c.Cause)
-	case c.Status == record.Success && !continuesDraft:
+	case c.Status == record.Success && !continuesWorkingCopy:
 		return fmt.Sprintf("worker %s had outdated variables of namespace %s", t.Worker, t.Namespace)
 	case x.IsStoreTask(t) && (checked.Code != record.OK || c.Status != record.Success):
 		return fmt.Sprintf("namespace %s could not be stored: %s%s", t.Namespace, checked.Detail, c.Cause)
@@ -136,7 +137,7 @@ func (l *Store) LeaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 	}
 }
 
-// A task that fails has spoilt its draft, and with it the store interval. From the level
+// A task that fails has spoilt its working copy, and with it the store interval. From the level
 // DefaultStoreIntervals on, the loop then catches up: it computes the rounds before the failure
 // again, and stores them. So the members show what they would show after ordinary rounds.
 //
@@ -301,9 +302,9 @@ func (l *Store) RecordShortage(t *record.Task, c *record.Complete, at record.Mom
 
 // NamesStoreIntervalOn reports whether an awaited attempt stands for a store interval that needs
 // the worker.
-func (d *DraftHolders) NamesStoreIntervalOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
+func (d *WorkingCopyHolders) NamesStoreIntervalOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
 	x := d.Steps.Open[a.Task]
-	return level >= since.AwaitedStoreIntervals && a.Number == 0 && x != nil && d.DraftsOn(x, w) > 0
+	return level >= since.AwaitedStoreIntervals && a.Number == 0 && x != nil && d.WorkingCopiesOn(x, w) > 0
 }
 
 // WaitForStoreInterval returns the wait for the store interval of a loop on a silent worker, or

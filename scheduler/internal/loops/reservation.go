@@ -22,7 +22,7 @@ import (
 //	against              the loop keeps
 //	a lower priority     one slot for each member, as far as the workers have slots
 //	the same priority    its share of the slots
-//	any priority         an anchor: one slot on each worker with its drafts, until it has stored them
+//	any priority         an anchor: one slot on each worker with its working copies, until it has stored them
 //
 // The slot reservation belongs to the loop, and not to its tasks. It is stored, and changes only in
 // a review: a few times a second, and before each store interval.
@@ -79,7 +79,7 @@ func (h *slotReservation) exists() bool {
 	return h.reviewed != 0 || len(h.Allocations) > 0 || h.mustLeave
 }
 
-// Wish returns the reason why a loop must store its drafts or begin none, or NoCause.
+// Wish returns the reason why a loop must store its working copies or begin none, or NoCause.
 func (h *slotReservation) Wish(now int64) record.StoreCause {
 	switch {
 	case h.mustLeave:
@@ -126,7 +126,7 @@ func (h *slotReservation) read(r *wire.Reader) {
 // SlotReservations reviews the slot reservations of all loops, and passes them to the placement. It
 // has no records.
 type SlotReservations struct {
-	*DraftHolders
+	*WorkingCopyHolders
 	Placement   *placement.Placement
 	Tokens      *access.TokenList
 	Health      *workers.Health
@@ -136,9 +136,9 @@ type SlotReservations struct {
 
 func (x *Step) AsTenant() placement.Loop { return placement.Loop(x.Serial) }
 
-// set replaces the slot reservation of a loop, except for the anchors of its drafts.
+// set replaces the slot reservation of a loop, except for the anchors of its working copies.
 func (f *SlotReservations) set(x *Step, h slotReservation) {
-	f.anchorDrafts(x, &h)
+	f.anchorWorkingCopies(x, &h)
 	f.release(x)
 	x.SlotReservation = h
 	f.keep(x)
@@ -304,7 +304,7 @@ func (f *SlotReservations) Guide(t *record.Task, n *record.Namespace, prefer *pl
 	}
 	prefer.Loop = f.Steps.lenderOf(t, n)
 	if x := f.Steps.StoreIntervalOf(t); x != nil {
-		prefer.Bound = f.Steps.HasDraft(t) || x.beginsDraftOnHolder(t, prefer)
+		prefer.Bound = f.Steps.HasWorkingCopy(t) || x.beginsWorkingCopyOnHolder(t, prefer)
 		prefer.Instant = x.IsStoreTask(t) || x.OpensFastPath(t) || x.ReportsFastPath(t)
 	}
 }
@@ -321,10 +321,10 @@ func (f *SlotReservations) LoopInTheWay(w *record.Worker, t *record.Task) *Step 
 }
 
 // The rounds of a store interval are lost unless its round ends and its store follows, and both
-// need a slot on each worker with a draft. So from the level FirmAnchors on, one rule outranks all
-// others: as long as a draft is open, its anchor holds. No priority takes that slot or its
-// resources, no review gives it up, and no other task takes a place within the limits of the loop's
-// queues.
+// need a slot on each worker with a working copy. So from the level FirmAnchors on, one rule
+// outranks all others: as long as a working copy is open, its anchor holds. No priority takes that
+// slot or its resources, no review gives it up, and no other task takes a place within the limits
+// of the loop's queues.
 //
 // The loop pays for this by leaving. Suppose that an urgent job arrives at a worker with four
 // slots. It gets three at once, and the next review sees that it waits for the fourth. The loop
@@ -333,7 +333,8 @@ func (f *SlotReservations) LoopInTheWay(w *record.Worker, t *record.Task) *Step 
 //
 // Two loops never share an anchor. If loops outnumber their slots, they run ordinary rounds.
 
-// HoldsAnchors reports whether a loop has drafts, or begins some, that only a store can save.
+// HoldsAnchors reports whether a loop has working copies, or begins some, that only a store can
+// save.
 func (x *Step) HoldsAnchors(level uint64) bool {
 	return level >= since.FirmAnchors && x.StoreInterval.CanBeLost()
 }
@@ -356,21 +357,22 @@ func (h *slotReservation) clone() slotReservation {
 	return c
 }
 
-// anchorDrafts completes a new slot reservation of a loop, whatever has decided about its other
-// allocations.
-func (f *SlotReservations) anchorDrafts(x *Step, h *slotReservation) {
+// anchorWorkingCopies completes a new slot reservation of a loop, whatever has decided about its
+// other allocations.
+func (f *SlotReservations) anchorWorkingCopies(x *Step, h *slotReservation) {
 	if !x.HoldsAnchors(f.Counters.Level) {
 		return
 	}
-	_, drafts := f.countMembers(x)
+	_, workingCopies := f.countMembers(x)
 	for _, w := range f.Workers.List {
-		if drafts[w] > 0 {
+		if workingCopies[w] > 0 {
 			h.anchor(x, w.ID)
 		}
 	}
 }
 
-// FollowAssignment anchors a draft that begins on a worker which the last review has not foreseen.
+// FollowAssignment anchors a working copy that begins on a worker which the last review has not
+// foreseen.
 func (f *SlotReservations) FollowAssignment(t *record.Task) {
 	x := f.Steps.StoreIntervalOf(t)
 	if x == nil || t.State != record.Running || !x.HoldsAnchors(f.Counters.Level) {
@@ -512,8 +514,8 @@ func (l *Store) lenderOf(t *record.Task, n *record.Namespace) placement.Loop {
 	return n.Tasks[len(n.Tasks)-1].Tenant()
 }
 
-// Allowance returns Draft.GuestSlots and Draft.StoreIntervalSlots.
-func (d *DraftHolders) Allowance(t *record.Task) (guestSlots, storeIntervalSlots int) {
+// Allowance returns WorkingCopy.GuestSlots and WorkingCopy.StoreIntervalSlots.
+func (d *WorkingCopyHolders) Allowance(t *record.Task) (guestSlots, storeIntervalSlots int) {
 	w := d.Workers.Get(t.Worker)
 	if w == nil || len(d.Steps.Loops) == 0 || d.Steps.StoreIntervalOf(t) != nil {
 		return 0, 0

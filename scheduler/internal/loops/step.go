@@ -654,7 +654,7 @@ func (l *Store) RecordLoan(x *Step, part *record.Submit, level uint64) {
 	l.Define(x)
 }
 
-// LentTo returns Draft.Lent for a task of the step in its group.
+// LentTo returns WorkingCopy.Lent for a task of the step in its group.
 func (x *Step) LentTo(t *record.Task, tasks active.TaskTable, level uint64) []byte {
 	switch {
 	case t.IsPart():
@@ -714,7 +714,7 @@ func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
 }
 
 // JudgeFastPath adds the consequences of the workers to the description of an active fast-path run.
-func (d *DraftHolders) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
+func (d *WorkingCopyHolders) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
 	holders, areAll := d.holdersOf(x)
 	if !areAll {
 		name := x.Group[slices.IndexFunc(x.Group, func(name string) bool { return d.Of(name) == nil })]
@@ -728,7 +728,7 @@ func (d *DraftHolders) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.
 
 // CountFastPathMembers follows each change of a step. A fast-path run has no tasks, so Worker.Busy
 // needs the number of its members on each worker. No rule reads these numbers.
-func (d *DraftHolders) CountFastPathMembers(x *Step) {
+func (d *WorkingCopyHolders) CountFastPathMembers(x *Step) {
 	if x.fastPathShows == x.StoreInterval.IsIn(record.OnFastPath) {
 		return
 	}
@@ -748,7 +748,7 @@ func (d *DraftHolders) CountFastPathMembers(x *Step) {
 
 // CountReturnedFastPathMembers follows the registration of a worker. A lost worker that returns
 // before the leader has given up its fast-path runs still holds their members.
-func (d *DraftHolders) CountReturnedFastPathMembers(w *record.Worker) {
+func (d *WorkingCopyHolders) CountReturnedFastPathMembers(w *record.Worker) {
 	for _, x := range d.Steps.Loops {
 		if !x.fastPathShows {
 			continue

@@ -199,7 +199,7 @@ type List struct {
 	Running   int                  // tasks of all workers
 	Lost      []record.LostAttempt // see TakeLost
 	UnseenEnd int64                // log time at which the next worker looks again for a folder; 0: never
-	MayBind   bool                 // a worker may have stopped taking new tasks, see DraftHolders
+	MayBind   bool                 // a worker may have stopped taking new tasks, see WorkingCopyHolders
 }
 
 func (l *List) index(id string) (int, bool) {
@@ -475,7 +475,7 @@ func (l *List) ApplyOrder(w *record.Worker) {
 	}
 	l.SetOrder(w.ID, o)
 	w.Drain = o.Drained
-	l.MayBind = l.MayBind || w.Drain // a lost worker can return with its drafts
+	l.MayBind = l.MayBind || w.Drain // a lost worker can return with its working copies
 }
 
 // BeginSilence makes a drain during an earlier silence of the worker an ordinary one.

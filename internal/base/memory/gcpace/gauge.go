@@ -205,7 +205,8 @@ func (g *Gauge) End() (allocated int64) {
 }
 
 // Tidy returns the garbage of a large namespace at once, after the process has loaded or encoded it
-// for a draft. All processes of a loop do that at the same time, and would have that garbage together.
+// for a working copy. All processes of a loop do that at the same time, and would have that garbage
+// together.
 func (g *Gauge) Tidy() {
 	if g.stored < smallNewBytes && g.Held() < smallNewBytes {
 		return

@@ -39,7 +39,7 @@ func (r resident) Worth() agent.Worth {
 	case r.keeps:
 		return agent.Irreplaceable
 	case r.servesStoreIntervals():
-		return agent.AwaitsDraft
+		return agent.AwaitsWorkingCopy
 	}
 	return agent.Warm
 }

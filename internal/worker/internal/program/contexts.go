@@ -77,7 +77,7 @@ func (e *Executor) isCrowded() bool {
 // That is usually the one that has waited longest. But a step calls its namespaces in turn, so the
 // next call needs exactly that process: with 101 namespaces and 100 places, every call would start
 // a process. If the oldest process is still in use, a random small namespace therefore loses its
-// own. The processes of drafts leave last.
+// own. The processes of working copies leave last.
 func (e *Executor) chooseVictim() *process {
 	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.servesStoreIntervals() })
 	if i < 0 {

@@ -28,8 +28,9 @@
 // After a method has returned an error, the process decodes its units again. Any other failure ends the process.
 //
 // In a store interval of a loop, a call also skips steps 3 and 4. Its process then breaks the
-// invariant, so only the next task of that draft can get it (draft.go). Programs of earlier
-// releases encode after each call. A process of either kind ends when its draft is dropped.
+// invariant, so only the next task of that working copy can get it (workingcopy.go). Programs of
+// earlier releases encode after each call. A process of either kind ends when its working copy is
+// dropped.
 //
 // # Deployments
 //

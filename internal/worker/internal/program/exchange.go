@@ -87,7 +87,7 @@ func (c *exchange) converse() (spent bool, err error) {
 	}
 	if c.method != nil {
 		c.beginCall()
-		if err := c.planDraft(); err != nil {
+		if err := c.planWorkingCopy(); err != nil {
 			return true, err
 		}
 	}

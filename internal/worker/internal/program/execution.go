@@ -153,7 +153,7 @@ func (x *execution) run() {
 	var err error
 	if x.method == nil || !x.method.encodes {
 		report, err = x.callAndReport()
-	} else if err = x.encodeDraft(); err == nil {
+	} else if err = x.encodeWorkingCopy(); err == nil {
 		return
 	}
 	if err != nil {
@@ -186,7 +186,7 @@ func (x *execution) callAndReport() (attempts.Report, error) {
 // keepProcess puts the process of an ended attempt into the pool. applied reports whether the namespace has taken the
 // report. The caller must hold the lock.
 func (x *execution) keepProcess(p *process, applied bool) {
-	if !x.joinDraft(p, applied) {
+	if !x.joinWorkingCopy(p, applied) {
 		x.end(p)
 		return
 	}
@@ -359,7 +359,7 @@ func (x *execution) prepare() (err error) {
 		return x.attempt.PrepareAgain(x.ctx, x.cfg.Dir, p.ownFolder(), x.contents())
 	}
 	if x.method != nil && x.method.hasStatefulProcess {
-		return runner.DraftLost(runner.StatefulProcessEnded)
+		return runner.WorkingCopyLost(runner.StatefulProcessEnded)
 	}
 	p := &process{identity: x.identity}
 	if x.method != nil {

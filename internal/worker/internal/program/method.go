@@ -47,7 +47,7 @@ const (
 // methodCall is the part of an execution that only the call of a method has.
 type methodCall struct {
 	fields
-	draftCall
+	workingCopyCall
 	declarations uint64                   // hash of the namespace's declarations at the start
 	storedBytes  int64                    // size of the namespace at the start
 	arguments    *api.Manifest            // nil unless they are attached

@@ -22,8 +22,8 @@ const (
 	// receiverPatience multiplies IdleTime and idleCPU for a process with a namespace. It takes longer to replace, and its
 	// garbage collector has more work.
 	receiverPatience = 30
-	// statefulProcessIdlePart divides the waiting time of a draft's process to give the further
-	// processor time that it may use.
+	// statefulProcessIdlePart divides the waiting time of a working copy's process to give the
+	// further processor time that it may use.
 	statefulProcessIdlePart = 4
 	// perReceiver is the number of waiting processes for the same fields. They differ in their code, files or options.
 	perReceiver = 2
@@ -73,7 +73,7 @@ func quoted[V string | []string](m map[string]V) string {
 // takeIdle removes the process with this identity from the pool that ran last, or returns nil.
 func (e *Executor) takeIdle(id identity) *process {
 	for i, p := range slices.Backward(e.idle) {
-		if p.identity == id && !p.keeps && !p.draft.IsDropped() {
+		if p.identity == id && !p.keeps && !p.workingCopy.IsDropped() {
 			e.idle = slices.Delete(e.idle, i, i+1)
 			return p
 		}

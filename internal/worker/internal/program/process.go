@@ -54,7 +54,7 @@ type process struct {
 	canKeep             bool              // its runtime knows Method.Keep
 	knowsDirectMessages bool              // its runtime knows Method.Further
 	knowsArea           bool              // its runtime knows protocol.FrameRequestInArea
-	keeps               bool              // its fields have changes that it has not encoded, see draft.go
+	keeps               bool              // its fields have changes that it has not encoded, see workingcopy.go
 	death               *subprocess.Death // nil while it lives
 	killed              bool              // a signal that the worker has not sent has ended it
 	killsBefore         uint64            // result of confine.MemoryKills at its start
@@ -79,12 +79,12 @@ type process struct {
 	reads atomic.Uint64 // counts the beginning and the end of each wait for a frame of a call
 
 	// The agent's lock guards these fields.
-	isIdle     bool
-	idleSince  time.Time
-	draft      attempts.DraftRef // of its last call in a store interval
-	inOwnSlot  bool              // its last call had a slot of its deployment
-	sample     sandbox.Usage     // the last one
-	sampleCalm procfs.Calm
+	isIdle      bool
+	idleSince   time.Time
+	workingCopy attempts.WorkingCopyRef // of its last call in a store interval
+	inOwnSlot   bool                    // its last call had a slot of its deployment
+	sample      sandbox.Usage           // the last one
+	sampleCalm  procfs.Calm
 }
 
 // start starts the child of a process that has its executable and its folder.

@@ -15,8 +15,9 @@ import (
 	"farm/internal/program/gobuild"
 )
 
-// buildAsStored returns a builder whose executables have the runtime of release 0.6, like those that farms have stored
-// since then. That runtime has methods, but knows neither drafts nor several objects in one process.
+// buildAsStored returns a builder whose executables have the runtime of release 0.6, like those
+// that farms have stored since then. That runtime has methods, but knows neither working copies nor
+// several objects in one process.
 func buildAsStored(t *testing.T) func(*gobuild.Package, context.Context, []string) ([]gobuild.Executable, error) {
 	return func(p *gobuild.Package, ctx context.Context, _ []string) ([]gobuild.Executable, error) {
 		files, err := readRuntime("testdata/runtime-0.6.zip")

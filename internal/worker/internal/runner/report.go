@@ -114,10 +114,10 @@ func Blame(err error) *outcome.Failure {
 func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure) attempts.Report {
 	r.base.Budget.Release(r.Reserved)
 	r.Reserved = 0
-	if lost, ok := errors.AsType[draftLostError](err); ok {
+	if lost, ok := errors.AsType[workingCopyLostError](err); ok {
 		return r.bareReport(api.Ending_DRAFT_LOST, string(lost))
 	}
-	if shortage := r.base.Agent.DraftShortage(err); shortage != "" && r.InStoreInterval() {
+	if shortage := r.base.Agent.WorkingCopyShortage(err); shortage != "" && r.InStoreInterval() {
 		report := r.bareReport(api.Ending_DRAFT_LOST, shortage)
 		report.Shortage = shortage
 		return report

@@ -42,7 +42,8 @@ func Supplement(held, maxSupplement int64) int64 {
 func Oversized(supplement, maxSupplement int64) bool { return maxSupplement < supplement/4 }
 
 // Outgrows reports whether a process holds more than the stored size of its namespace can explain.
-// Such a process of a draft must encode, so that its greatest supplement follows its variables.
+// Such a process of a working copy must encode, so that its greatest supplement follows its
+// variables.
 func Outgrows(held, stored int64) bool {
 	return held >= minSupplement && gcpace.WithGarbage(held) > maxExpansion*stored
 }

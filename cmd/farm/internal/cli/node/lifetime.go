@@ -181,7 +181,7 @@ type idleClock struct {
 func (c *idleClock) advance(s worker.Stats, step time.Duration) error {
 	before := c.finished
 	c.finished = s.Succeeded + s.Failed
-	hasOpenWork := s.Connected && (s.Waiting+s.Unsettled > 0 || s.HasDrafts)
+	hasOpenWork := s.Connected && (s.Waiting+s.Unsettled > 0 || s.HasWorkingCopies)
 	switch {
 	case s.Running > 0 || c.finished != before || hasOpenWork:
 		c.idle, c.away = 0, 0

@@ -132,7 +132,7 @@ func TestIdleClock(t *testing.T) {
 		"a long task":        {5, []phase{{5, idle}, {100, worker.Stats{Running: 1}}, {6, idle}}, errIdle},
 		"a quick task":       {5, []phase{{5, idle}, {7, worker.Stats{Connected: true, Failed: 1}}}, errIdle},
 		"an upload":          {5, []phase{{100, worker.Stats{Connected: true, Unsettled: 1}}, {6, idle}}, errIdle},
-		"a draft":            {5, []phase{{100, worker.Stats{Connected: true, HasDrafts: true}}, {6, idle}}, errIdle},
+		"a draft":            {5, []phase{{100, worker.Stats{Connected: true, HasWorkingCopies: true}}, {6, idle}}, errIdle},
 		"short outages":      {5, []phase{{4, idle}, {15, away}, {1, idle}, {15, away}, {1, idle}}, errIdle},
 		"a dead farm":        {5, []phase{{5, idle}, {16, away}}, tasks.ErrUnavailable},
 		"a report for it":    {5, []phase{{100, worker.Stats{Running: 1}}, {16, worker.Stats{Unsettled: 1}}}, tasks.ErrUnavailable},

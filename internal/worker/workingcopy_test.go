@@ -9,10 +9,10 @@ import (
 	"farm/internal/api"
 	"farm/internal/namespace"
 	"farm/internal/testutil/tier"
-	"farm/internal/worker/internal/drafttest"
+	"farm/internal/worker/internal/workingcopytest"
 )
 
-// loggingCells is a drafttest.Worker. The variable Pad makes its namespace worth a stateful
+// loggingCells is a workingcopytest.Worker. The variable Pad makes its namespace worth a stateful
 // process.
 type loggingCells struct {
 	*leader
@@ -21,15 +21,15 @@ type loggingCells struct {
 
 func (w *loggingCells) Say(i *api.Instruction) { w.send(i) }
 
-func (w *loggingCells) Run(a *api.Assign, v drafttest.Variant, word string) *api.Complete {
+func (w *loggingCells) Run(a *api.Assign, v workingcopytest.Variant, word string) *api.Complete {
 	source := fmt.Sprintf("Add(%q)", word)
 	switch {
 	case a.Load != nil && len(a.Load.Items) == 0:
 		source = `import "strings"; var Log string; var Pad = strings.Repeat("x", 1<<17)
 			func Add(word string) string { old := Log; Log += word; return old }` + "\n" + source
-	case v == drafttest.Other:
+	case v == workingcopytest.Other:
 		source = fmt.Sprintf("found := %s; found", source)
-	case v == drafttest.Fails:
+	case v == workingcopytest.Fails:
 		source += `; panic("on purpose")`
 	}
 	a.Work, w.last = encode(&api.Work{Source: source, Engine: w.engine}), a.Namespace
@@ -66,7 +66,7 @@ func (l *leader) countStatefulProcesses() (n int) {
 func TestGeneratedStoreIntervalsOfCells(t *testing.T) {
 	for _, engine := range namespace.Engines() {
 		t.Run(engine, func(t *testing.T) {
-			drafttest.Run(t, &loggingCells{leader: start(t, withRealChildren), engine: engine}, 1, 150)
+			workingcopytest.Run(t, &loggingCells{leader: start(t, withRealChildren), engine: engine}, 1, 150)
 		})
 	}
 }
@@ -106,7 +106,7 @@ func (s storeIntervalOfCells) run(name, source string) *api.Complete {
 	return s.report(task, 1)
 }
 
-func TestMoreDraftsThanChildren(t *testing.T) {
+func TestMoreWorkingCopiesThanChildren(t *testing.T) {
 	s := startStoreInterval(t, func(c *Setup) { c.Slots, c.MaxChildren = 1, 3 })
 	names := []string{"a", "b", "c", "d", "e"}
 	for _, name := range names {
@@ -160,7 +160,7 @@ func TestStatefulProcessWithoutMemoryIsALoss(t *testing.T) {
 	}
 }
 
-func TestForgottenDraftEndsItsChild(t *testing.T) {
+func TestForgottenWorkingCopyEndsItsChild(t *testing.T) {
 	s := startStoreInterval(t, func(*Setup) {})
 	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
 	s.run("a", "list[0]++")
@@ -191,7 +191,7 @@ func TestKillInAnOrdinaryRound(t *testing.T) {
 }
 
 // The requests of the slots add up to the whole offer, but the tasks use little of it.
-func TestRequestLeavesDraftsInTheirChildren(t *testing.T) {
+func TestRequestLeavesWorkingCopiesInTheirChildren(t *testing.T) {
 	s := startStoreInterval(t, func(c *Setup) { c.Slots, c.Memory = 2, 2<<30 })
 	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
 	s.memory = 1 << 30
@@ -202,13 +202,13 @@ func TestRequestLeavesDraftsInTheirChildren(t *testing.T) {
 	}
 }
 
-func TestLargeDraftsGetFurtherChildren(t *testing.T) {
+func TestLargeWorkingCopiesGetFurtherChildren(t *testing.T) {
 	s := startStoreInterval(t, func(c *Setup) { c.Slots, c.MaxChildren, c.Parts = 1, 1, newMemoryParts() })
 	s.w.agent.Lock()
 	s.w.cells.largePlaces = 2
 	s.w.agent.Unlock()
 	for _, name := range []string{"a", "b", "c"} {
-		s.create(name, fmt.Sprintf("list := make([]byte, %d)", attempts.LargeDraftBytes))
+		s.create(name, fmt.Sprintf("list := make([]byte, %d)", attempts.LargeWorkingCopyBytes))
 		s.run(name, "list[0]++")
 	}
 	if n := s.countStatefulProcesses(); n != 2 {
@@ -246,8 +246,8 @@ func TestReplacedArrayIsNoGrowth(t *testing.T) {
 	}
 }
 
-// A cell that declares a variable leaves its draft in the worker's own process.
-func TestIdleChildrenLeaveRoomForPinnedDrafts(t *testing.T) {
+// A cell that declares a variable leaves its working copy in the worker's own process.
+func TestIdleChildrenLeaveRoomForPinnedWorkingCopies(t *testing.T) {
 	s := startStoreInterval(t, func(c *Setup) { c.Memory, c.Limits.CacheBytes, c.Parts = 200*mib, 42*mib, newMemoryParts() })
 	for _, name := range []string{"a", "b", "c"} {
 		s.create(name, `import "bytes"; list := bytes.Repeat([]byte{1}, 28<<20)`)

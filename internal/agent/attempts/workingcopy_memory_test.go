@@ -24,7 +24,7 @@ type memoryTest struct {
 func newMemoryTest(t *testing.T) *memoryTest {
 	out := &reportBox{}
 	m := &memoryTest{Tracker: New(out, 4), t: t, out: out, tasks: map[string]uint64{}, round: 1}
-	m.Limits = DraftLimits{Offered: 100 * mib, Own: 30 * mib, OwnSetting: "its --own-memory"}
+	m.Limits = WorkingCopyLimits{Offered: 100 * mib, Own: 30 * mib, OwnSetting: "its --own-memory"}
 	return m
 }
 
@@ -94,8 +94,8 @@ func (m *memoryTest) encode(a *Attempt, bytes int) *Attempt {
 	changes := variableOf(bytes)
 	changes.SplitLarge()
 	m.Encoded(a, a.Namespace.Name, changes, time.Time{})
-	m.Evict(m.drafts.cacheBytes)
-	if !a.Namespace.AwaitsDraft() {
+	m.Evict(m.workingCopies.cacheBytes)
+	if !a.Namespace.AwaitsWorkingCopy() {
 		m.t.Error("the executor may end the process that has just encoded")
 	}
 	if other := m.Next(); other != nil || a.State != Reported || a.report.Ending != api.Ending_SUCCESS {
@@ -118,7 +118,7 @@ func (m *memoryTest) hasChunks(name string) bool {
 	return m.namespaces[name].Large["v/a"].Chunks() != nil
 }
 
-func TestFullCacheShedsChunksAndKeepsDrafts(t *testing.T) {
+func TestFullCacheShedsChunksAndKeepsWorkingCopies(t *testing.T) {
 	m := newMemoryTest(t)
 	m.runOrdinary("a1", variableOf(5*mib))
 	m.runOrdinary("a2", variableOf(5*mib))
@@ -179,7 +179,7 @@ func TestStoresPassThroughTheCacheInPortions(t *testing.T) {
 		t.Fatalf("after the first store, the second is %+v, or the first keeps its chunks", second)
 	}
 	m.encode(second, 5*mib)
-	if !m.namespaces["a1"].AwaitsDraft() {
+	if !m.namespaces["a1"].AwaitsWorkingCopy() {
 		t.Error("the first namespace has lost its process")
 	}
 }
@@ -198,12 +198,12 @@ func TestDrainKeepsAStoreThatWaitsForAnother(t *testing.T) {
 	m.encode(first, 5*mib)
 	m.settle(first, 0)
 	m.ReturnWaiting(time.Time{})
-	if m.Returned > 0 || !m.HasDrafts() || m.startNext() == nil {
+	if m.Returned > 0 || !m.HasWorkingCopies() || m.startNext() == nil {
 		t.Errorf("the drain has returned %d attempts, or the second store does not follow", m.Returned)
 	}
 }
 
-func TestStoredNamespacesMakeRoomForDrafts(t *testing.T) {
+func TestStoredNamespacesMakeRoomForWorkingCopies(t *testing.T) {
 	m := newMemoryTest(t)
 	m.keep("a1", 30*mib)
 	m.settle(m.encode(m.next("a1", true), 5*mib), 0)
@@ -226,23 +226,23 @@ func TestEndedLoopLeavesOrdinaryNamespaces(t *testing.T) {
 	m.keep("a2", 5*mib)
 	m.keep("b1", mib)
 	m.settle(m.encode(m.next("a1", true), 5*mib), 0)
-	first, now := m.namespaces["a1"], time.Time{}.Add(idleDraftTime)
-	m.TakeIdleDrafts(now)
-	if !first.AwaitsDraft() {
+	first, now := m.namespaces["a1"], time.Time{}.Add(idleWorkingCopyTime)
+	m.TakeIdleWorkingCopies(now)
+	if !first.AwaitsWorkingCopy() {
 		t.Error("the first member loses its process while the store goes on")
 	}
 	m.settle(m.encode(m.next("a2", true), 5*mib), 0)
 	last := m.namespaces["a2"]
-	now = now.Add(idleDraftTime)
-	last.draft.used = now
-	m.TakeIdleDrafts(now)
-	if first.AwaitsDraft() || !last.AwaitsDraft() {
-		t.Errorf("the idle member awaits a draft: %v; the one that has just stored: %v", first.AwaitsDraft(), last.AwaitsDraft())
+	now = now.Add(idleWorkingCopyTime)
+	last.workingCopy.used = now
+	m.TakeIdleWorkingCopies(now)
+	if first.AwaitsWorkingCopy() || !last.AwaitsWorkingCopy() {
+		t.Errorf("the idle member awaits a draft: %v; the one that has just stored: %v", first.AwaitsWorkingCopy(), last.AwaitsWorkingCopy())
 	}
-	m.TakeIdleDrafts(now.Add(idleDraftTime))
+	m.TakeIdleWorkingCopies(now.Add(idleWorkingCopyTime))
 	m.Evict(mib)
-	if len(m.namespaces) != 1 || m.drafts.all != mib {
-		t.Errorf("the worker keeps %d namespaces, and counts %+v", len(m.namespaces), m.drafts.draftBytes)
+	if len(m.namespaces) != 1 || m.workingCopies.all != mib {
+		t.Errorf("the worker keeps %d namespaces, and counts %+v", len(m.namespaces), m.workingCopies.workingCopyBytes)
 	}
 	m.keep("b1", mib)
 }
@@ -257,7 +257,7 @@ func TestYoungStoreIntervalGivesWay(t *testing.T) {
 	m.keep("a1", 60*mib)
 }
 
-func TestDraftGivesWayOnlyToMemoryInUse(t *testing.T) {
+func TestWorkingCopyGivesWayOnlyToMemoryInUse(t *testing.T) {
 	m := newMemoryTest(t)
 	m.keep("a1", 30*mib)
 	m.keep("b1", 10*mib)
@@ -280,8 +280,8 @@ func TestOwnProcessHasItsLimit(t *testing.T) {
 	m.Evict(0)
 	m.keep("b1", mib)
 	m.wantLoss("a1", "its own process has 41 MiB of unstored variables, but its --own-memory permits 30 MiB")
-	if m.drafts.pinned > mib || m.MemoryBytes > mib {
-		t.Errorf("the worker keeps %d bytes, and counts %+v", m.MemoryBytes, m.drafts.draftBytes)
+	if m.workingCopies.pinned > mib || m.MemoryBytes > mib {
+		t.Errorf("the worker keeps %d bytes, and counts %+v", m.MemoryBytes, m.workingCopies.workingCopyBytes)
 	}
 }
 
@@ -292,7 +292,7 @@ func (m *memoryTest) wantShortage(c *api.Complete, want string) {
 	}
 }
 
-func TestReportNamesTheLimitThatDraftsExceed(t *testing.T) {
+func TestReportNamesTheLimitThatWorkingCopiesExceed(t *testing.T) {
 	m := newMemoryTest(t)
 	m.wantShortage(m.keep("a1", 20*mib), "")
 	m.wantShortage(m.keep("b1", 25*mib), "")

@@ -6,13 +6,13 @@ import "slices"
 // ones take turns, because a worker that lacks memory after the code has run must give up the result.
 // A namespace that must wait leaves the slot queue, and returns to it when one of the others has ended.
 
-// mayEncode reports whether a stateful process can begin to encode its draft for a store. All
-// running stores must fit into the cache together.
+// mayEncode reports whether a stateful process can begin to encode its working copy for a store.
+// All running stores must fit into the cache together.
 //
 // A store waits only while another store is under way. It never waits just for tasks of ordinary
 // rounds, because these can take longer than a drain.
 func (t *Tracker) mayEncode(a *Attempt) bool {
-	d, bytes := &t.drafts, a.Namespace.variableBytes()
+	d, bytes := &t.workingCopies, a.Namespace.variableBytes()
 	mustWait := d.storeBytes+bytes > d.cacheBytes && slices.ContainsFunc(d.stores, (*Attempt).Stores)
 	return t.beginStore(a, bytes, mustWait)
 }
@@ -20,11 +20,11 @@ func (t *Tracker) mayEncode(a *Attempt) bool {
 // mayRunOrdinary reports whether an attempt outside a store interval can start. It limits only
 // loops with store intervals, in namespaces of which the cache cannot hold two.
 //
-// The process has the old variables of all these tasks. To receive the changes of one task, it needs
-// twice their size as free memory. Its whole memory is twice DraftLimits.Own.
+// The process has the old variables of all these tasks. To receive the changes of one task, it
+// needs twice their size as free memory. Its whole memory is twice WorkingCopyLimits.Own.
 func (t *Tracker) mayRunOrdinary(a *Attempt) bool {
-	d, own, bytes := &t.drafts, t.Limits.Own, a.Namespace.ItemBytes
-	if !a.mayRepeat || own == 0 || bytes <= max(d.cacheBytes/2, LargeDraftBytes) {
+	d, own, bytes := &t.workingCopies, t.Limits.Own, a.Namespace.ItemBytes
+	if !a.mayRepeat || own == 0 || bytes <= max(d.cacheBytes/2, LargeWorkingCopyBytes) {
 		return true
 	}
 	const otherUsesPart = 16
@@ -38,7 +38,7 @@ func (t *Tracker) mayRunOrdinary(a *Attempt) bool {
 // beginStore makes room for an attempt that stores so many bytes, or lets it wait. It reports whether
 // the attempt can start.
 func (t *Tracker) beginStore(a *Attempt, bytes int64, mustWait bool) bool {
-	d := &t.drafts
+	d := &t.workingCopies
 	switch {
 	case a.storeBytes > 0: // it had to wait for a slot after all
 		return true
@@ -55,7 +55,7 @@ func (t *Tracker) beginStore(a *Attempt, bytes int64, mustWait bool) bool {
 
 // endStore lets the waiting attempts try again, after the end of an attempt that beginStore has admitted.
 func (t *Tracker) endStore(a *Attempt) {
-	d := &t.drafts
+	d := &t.workingCopies
 	d.stores = slices.DeleteFunc(d.stores, func(other *Attempt) bool { return other == a })
 	d.storeBytes -= a.storeBytes
 	a.storeBytes = 0

@@ -1,9 +1,9 @@
 package attempts
 
-// A worker cannot give a process to each of 1,000 small namespaces, so their drafts are pinned in its
-// own process. --own-memory can be too small for them, while the memory that the worker offers to
-// tasks is unused. So the process borrows from that offer. All variables count against the offer
-// anyway, wherever they are.
+// A worker cannot give a process to each of 1,000 small namespaces, so their working copies are
+// pinned in its own process. --own-memory can be too small for them, while the memory that the
+// worker offers to tasks is unused. So the process borrows from that offer. All variables count
+// against the offer anyway, wherever they are.
 //
 // For example, a node with --own-memory 1GiB has 341 MiB for pinned bytes. For 800 MiB of them, it
 // borrows about 480 MiB, and half as much again for garbage. It returns that after the store.
@@ -14,9 +14,9 @@ const loanStep = 16 << 20
 // AllowLoan lets the worker's own process borrow from the memory that the worker offers to tasks. Call
 // it only if the process has a memory limit of its own, apart from that offer. most is the greatest
 // number of pinned bytes that the system permits. setting names the source of that limit for messages.
-func (l *DraftLimits) AllowLoan(most int64, setting string) {
+func (l *WorkingCopyLimits) AllowLoan(most int64, setting string) {
 	l.isApart = true
-	if offered := l.Offered * draftPercent / 100; offered <= most {
+	if offered := l.Offered * workingCopyPercent / 100; offered <= most {
 		most, setting = offered, "its --memory"
 	}
 	if most > l.Own {
@@ -25,7 +25,7 @@ func (l *DraftLimits) AllowLoan(most int64, setting string) {
 }
 
 // pinnedLimit returns the limit for pinned bytes, and the setting that decides.
-func (l *DraftLimits) pinnedLimit() (bytes int64, setting string) {
+func (l *WorkingCopyLimits) pinnedLimit() (bytes int64, setting string) {
 	if l.maxLoan > 0 {
 		return l.Own + l.maxLoan, l.loanSetting
 	}
@@ -33,14 +33,16 @@ func (l *DraftLimits) pinnedLimit() (bytes int64, setting string) {
 }
 
 // Loan returns the bytes by which the worker's own process may exceed its limit. A third is for garbage.
-func (t *Tracker) Loan() int64 { return t.drafts.borrowed + t.drafts.borrowed/2 }
+func (t *Tracker) Loan() int64 { return t.workingCopies.borrowed + t.workingCopies.borrowed/2 }
 
-// updateLoan borrows memory for the pinned bytes, and one step more for the other namespaces. It also
-// borrows for a further draft in each slot, because the changes of a task arrive before they count as pinned.
+// updateLoan borrows memory for the pinned bytes, and one step more for the other namespaces. It
+// also borrows for a further working copy in each slot, because the changes of a task arrive before
+// they count as pinned.
 //
-// A store unpins a draft long before it leaves the process, so the loan falls only with the memory in use.
+// A store unpins a working copy long before it leaves the process, so the loan falls only with the
+// memory in use.
 func (t *Tracker) updateLoan() {
-	d := &t.drafts
+	d := &t.workingCopies
 	if d.pinned == 0 {
 		d.mostPinned = 0
 	}

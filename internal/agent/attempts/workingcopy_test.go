@@ -70,7 +70,7 @@ func (s *storeIntervalTest) run(d ItemDelta) {
 	s.settle(a, 2)
 }
 
-func TestStoreHasAllChangesOfTheDraft(t *testing.T) {
+func TestStoreHasAllChangesOfTheWorkingCopy(t *testing.T) {
 	s := newStoreIntervalTest(&api.Item{Key: "v/same", Value: []byte("0")}, &api.Item{Key: "v/old", Value: []byte("0")})
 	s.run(ItemDelta{Put: map[string][]byte{"v/a": []byte("1"), "v/brief": []byte("1")}, Delete: []string{"v/old"}})
 	s.run(ItemDelta{Put: map[string][]byte{"v/a": []byte("2")}, Delete: []string{"v/brief"}})
@@ -118,7 +118,7 @@ func TestOnlyTheStoreUploadsChunks(t *testing.T) {
 	}
 }
 
-func TestDraftWaitsForItsSlot(t *testing.T) {
+func TestWorkingCopyWaitsForItsSlot(t *testing.T) {
 	s := newStoreIntervalTest()
 	s.run(ItemDelta{})
 	s.assign(false)
@@ -128,52 +128,52 @@ func TestDraftWaitsForItsSlot(t *testing.T) {
 	s.Draining = true
 	s.ReturnWaiting(time.Time{})
 	s.out.expect(t)
-	s.DropsDrafts = true
+	s.DropsWorkingCopies = true
 	s.ReturnWaiting(time.Time{}.Add(time.Hour))
 	s.out.expect(t, "return t1.1")
 }
 
-func TestWorkerAsksAboutIdleDrafts(t *testing.T) {
-	s, now := newKeptDraft(), time.Time{}
+func TestWorkerAsksAboutIdleWorkingCopies(t *testing.T) {
+	s, now := newKeptWorkingCopy(), time.Time{}
 	ns := s.namespaces["n"]
 	var asked []*api.DraftName
-	for _, wait := range []time.Duration{idleDraftTime, 1000 * time.Hour} {
+	for _, wait := range []time.Duration{idleWorkingCopyTime, 1000 * time.Hour} {
 		now = now.Add(wait)
-		asked = s.TakeIdleDrafts(now)
+		asked = s.TakeIdleWorkingCopies(now)
 		if len(asked) != 1 || asked[0].Namespace != "n" || asked[0].Stretch != 7 || !ns.IsKeptBy("keeper") {
-			t.Fatalf("after %v, the worker asks about %v, and has the draft %+v", wait, asked, ns.draft)
+			t.Fatalf("after %v, the worker asks about %v, and has the draft %+v", wait, asked, ns.workingCopy)
 		}
-		if again := s.TakeIdleDrafts(now.Add(time.Second)); again != nil {
+		if again := s.TakeIdleWorkingCopies(now.Add(time.Second)); again != nil {
 			t.Errorf("a second later, the worker asks about %v", again)
 		}
 	}
 	s.out.outbox = nil
-	s.Handle(droppedDraft(6), now)
+	s.Handle(droppedWorkingCopy(6), now)
 	s.out.expect(t)
-	s.Handle(droppedDraft(7), now)
+	s.Handle(droppedWorkingCopy(7), now)
 	s.out.expect(t, "forgot n")
 }
 
-func TestDrainingWorkerAsksSoonAboutIdleDrafts(t *testing.T) {
-	s, now := newKeptDraft(), time.Time{}.Add(time.Second)
+func TestDrainingWorkerAsksSoonAboutIdleWorkingCopies(t *testing.T) {
+	s, now := newKeptWorkingCopy(), time.Time{}.Add(time.Second)
 	s.Draining = true
-	if asked := s.TakeIdleDrafts(now); len(asked) != 1 || !s.HasDrafts() {
-		t.Fatalf("after a second, the worker asks about %v, and waits: %t", asked, s.HasDrafts())
+	if asked := s.TakeIdleWorkingCopies(now); len(asked) != 1 || !s.HasWorkingCopies() {
+		t.Fatalf("after a second, the worker asks about %v, and waits: %t", asked, s.HasWorkingCopies())
 	}
-	s.Handle(droppedDraft(7), now)
-	if s.HasDrafts() {
+	s.Handle(droppedWorkingCopy(7), now)
+	if s.HasWorkingCopies() {
 		t.Error("the drain waits for a dropped draft")
 	}
 }
 
-func droppedDraft(interval uint64) *api.Instruction {
+func droppedWorkingCopy(interval uint64) *api.Instruction {
 	return &api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: &api.DraftName{Namespace: "n", Stretch: interval}}}
 }
 
-func TestLateAnswerLeavesAStoredDraft(t *testing.T) {
-	s := newDraft()
+func TestLateAnswerLeavesAStoredWorkingCopy(t *testing.T) {
+	s := newWorkingCopy()
 	s.settle(s.reportStore(), 3)
-	s.Handle(droppedDraft(7), time.Time{})
+	s.Handle(droppedWorkingCopy(7), time.Time{})
 	s.assignOrdinary(1, nil)
 	s.wantRun(t, "drafted", 2)
 }
@@ -191,7 +191,7 @@ func TestReadsDoNotFollowAStore(t *testing.T) {
 	}
 }
 
-func TestCheckpointBelongsToItsDraft(t *testing.T) {
+func TestCheckpointBelongsToItsWorkingCopy(t *testing.T) {
 	bases := map[string]bool{}
 	for _, place := range []*api.StepPlace{nil, {Stretch: 1}, {Stretch: 1, Draft: 1}, {Stretch: 2}} {
 		bases[string(basisOf(&api.Assign{Step: place}))] = true

@@ -8,7 +8,7 @@ import (
 	ns "farm/internal/namespace"
 )
 
-const draftSetup = `import "fmt"
+const workingCopySetup = `import "fmt"
 type Shape interface{ Area() int }
 type Square struct{ Side int }
 func (s Square) Area() int { calls++; return s.Side * s.Side }
@@ -31,8 +31,8 @@ func all() string {
 	return fmt.Sprint(n, calls, p != nil && *p > 3, a, b, sum, m, f(), shape.Area(), kept)
 }`
 
-// draftCells make variables share memory and code, which the stored items then do not show.
-var draftCells = []string{
+// workingCopyCells make variables share memory and code, which the stored items then do not show.
+var workingCopyCells = []string{
 	"n++", "p = &n", "p = &a[1]", "if p != nil { *p += 2 }", "b = a[1:]", "b = make([]int, 4)", "a[2]++", "b[1] += 3",
 	"big[n%len(big)]++", "m[n%3] = a[2]", "f = counter(n)", "f = func() int { a[0]++; return a[0] }", "f()",
 	"shape = Square{n % 7}", "shape.Area()", "kept = shape", "kept = b", "Loud(1)", "n := n + 1", "extra := len(m)", "all()",
@@ -42,20 +42,20 @@ var draftCells = []string{
 func TestKeptRunsEqualOrdinaryRuns(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 0))
 	plain, keeping := newOn(t, ns.EngineVM, LoadOptions{}), newOn(t, ns.EngineVM, LoadOptions{})
-	mustRun(t, plain, draftSetup)
-	mustRun(t, keeping, draftSetup)
+	mustRun(t, plain, workingCopySetup)
+	mustRun(t, keeping, workingCopySetup)
 	stored, kept := keeping.Items().Clone(), 0
 	encode := func() {
-		d, err := keeping.EncodeDraft()
-		if err != nil || keeping.HasDraft() {
+		d, err := keeping.EncodeWorkingCopy()
+		if err != nil || keeping.HasWorkingCopy() {
 			t.Fatal("the draft stays:", err)
 		}
 		d.Apply(stored)
 	}
 	for i := range 600 {
-		r := ns.Run{Source: draftCells[rnd.IntN(len(draftCells))]}
+		r := ns.Run{Source: workingCopyCells[rnd.IntN(len(workingCopyCells))]}
 		got, err := keeping.RunKeeping(t.Context(), r)
-		if errors.Is(err, ErrDraft) {
+		if errors.Is(err, ErrWorkingCopy) {
 			encode()
 			got, err = keeping.RunKeeping(t.Context(), r)
 		}
@@ -63,7 +63,7 @@ func TestKeptRunsEqualOrdinaryRuns(t *testing.T) {
 			t.Fatalf("cell %d, %s: %s and %v, want %s", i, r.Source, got.JSON, err, want.JSON)
 		}
 		got.Delta.Apply(stored)
-		if keeping.HasDraft() {
+		if keeping.HasWorkingCopy() {
 			kept++
 		}
 		if rnd.IntN(20) == 0 {
@@ -78,7 +78,7 @@ func TestKeptRunsEqualOrdinaryRuns(t *testing.T) {
 	}
 }
 
-func TestDestroyedDraftIsNeverUsed(t *testing.T) {
+func TestDestroyedWorkingCopyIsNeverUsed(t *testing.T) {
 	for name, destroy := range map[string]func(*Loaded){
 		"a failure": func(l *Loaded) { _, _ = l.RunKeeping(t.Context(), ns.Run{Source: `n++; panic(1)`}) },
 		"Close":     (*Loaded).Close,
@@ -95,8 +95,8 @@ func TestDestroyedDraftIsNeverUsed(t *testing.T) {
 		}
 		destroy(l)
 		_, runErr := l.RunKeeping(t.Context(), ns.Run{Source: "n"})
-		_, encodeErr := l.EncodeDraft()
-		if !errors.Is(runErr, errDraftDestroyed) || !errors.Is(encodeErr, errDraftDestroyed) {
+		_, encodeErr := l.EncodeWorkingCopy()
+		if !errors.Is(runErr, errWorkingCopyDestroyed) || !errors.Is(encodeErr, errWorkingCopyDestroyed) {
 			t.Errorf("after %s, a run returns %v, and the encoding %v", name, runErr, encodeErr)
 		}
 		if err := l.Restore(before); err != nil {

@@ -18,7 +18,7 @@ func TestNewVariablesCountWithTheirLaterEncoding(t *testing.T) {
 	m.wantShortage(m.measure("a1", 59*mib, 0).Complete, "")
 	m.wantShortage(m.measure("a1", 61*mib, 0).Complete, "its loops have 46 MiB of variables, but its --memory of 100 MiB")
 	m.encode(m.next("a1", true), 20*mib)
-	if got := m.drafts.all / mib; got != 30 {
+	if got := m.workingCopies.all / mib; got != 30 {
 		t.Errorf("after the store, the variables count with %d MiB", got)
 	}
 }
@@ -29,7 +29,7 @@ func TestStatefulProcessesCollectOnlyIfUnmeasuredMemoryMayNotFit(t *testing.T) {
 		t.Helper()
 		a := &Attempt{Namespace: m.namespaces[name], storeIntervalPlace: storeIntervalPlace{storeInterval: uint64(name[0])}}
 		if got := m.MustCollect(a); got != collects {
-			t.Errorf("with %+v, the keeper of %s collects: %v", m.drafts.draftBytes, name, got)
+			t.Errorf("with %+v, the keeper of %s collects: %v", m.workingCopies.workingCopyBytes, name, got)
 		}
 	}
 	m.runOrdinary("a1", variableOf(mib))
@@ -44,7 +44,7 @@ func TestStatefulProcessesCollectOnlyIfUnmeasuredMemoryMayNotFit(t *testing.T) {
 }
 
 // Both loops have 40 % of the offer, but only the one that changes its variables needs much memory to store them.
-func TestDraftsLeaveRoomForTheirStore(t *testing.T) {
+func TestWorkingCopiesLeaveRoomForTheirStore(t *testing.T) {
 	for changed, shortage := range map[int]string{mib: "", 39 * mib: "to keep and store 40 MiB of variables, but its --memory is 100 MiB"} {
 		m := newMemoryTest(t)
 		m.Limits.IsStated = true
@@ -56,8 +56,8 @@ func TestDraftsLeaveRoomForTheirStore(t *testing.T) {
 func TestLoopStoresForANamespaceThatWaits(t *testing.T) {
 	m := newMemoryTest(t)
 	m.keep("a1", 40*mib)
-	if m.IsCrowdedByDrafts(40*mib) || !m.IsCrowdedByDrafts(60*mib) {
-		t.Errorf("the drafts count with %+v", m.drafts.draftBytes)
+	if m.IsCrowdedByWorkingCopies(40*mib) || !m.IsCrowdedByWorkingCopies(60*mib) {
+		t.Errorf("the drafts count with %+v", m.workingCopies.workingCopyBytes)
 	}
 	m.Awaited = 60 * mib
 	m.wantShortage(m.keep("a1", 40*mib), "another namespace waits for 60 MiB of its --memory")

@@ -12,32 +12,32 @@ import (
 )
 
 // In a store interval of a loop, a child can leave the changes of a cell in its engine. It is then
-// the process of its namespace's draft, and no search of the pool finds it. Only an attempt for
-// which the tracker names this very child gets it, and that attempt gets no other child. A stateful
-// process becomes an ordinary child again by encoding its changes. Otherwise it ends with its
-// draft.
+// the process of its namespace's working copy, and no search of the pool finds it. Only an attempt
+// for which the tracker names this very child gets it, and that attempt gets no other child. A
+// stateful process becomes an ordinary child again by encoding its changes. Otherwise it ends with
+// its working copy.
 //
 // A stateful process encodes in place of an attempt, which then starts once more: if the attempt
 // stores, if its code declares something, or if the child cannot give it the right memory.
 
-// keeping is the part of a child that concerns a draft. The agent's lock guards it.
+// keeping is the part of a child that concerns a working copy. The agent's lock guards it.
 type keeping struct {
 	keeps      bool // its engine has changes that no item has, or its running cell may leave some
 	mustEncode bool // it runs no further cell before it has encoded them
 }
 
-// prepareInStatefulProcess is Prepare for an attempt whose draft is in a process.
+// prepareInStatefulProcess is Prepare for an attempt whose working copy is in a process.
 func (e *cellExecutor) prepareInStatefulProcess(a *attempts.Attempt) agent.Execution {
 	c, _ := a.StatefulProcess().(*child)
 	if c == nil || c.retired || c.loadMode(a.Namespace) != loadNothing {
-		return &childless{executor: e, err: runner.DraftLost(runner.StatefulProcessEnded)}
+		return &childless{executor: e, err: runner.WorkingCopyLost(runner.StatefulProcessEnded)}
 	}
 	return c
 }
 
-// newDraftRequest is newRequest for the attempt that starts in the child. It also decides what
-// becomes of the changes. The caller must hold the lock.
-func (c *child) newDraftRequest() *request {
+// newWorkingCopyRequest is newRequest for the attempt that starts in the child. It also decides
+// what becomes of the changes. The caller must hold the lock.
+func (c *child) newWorkingCopyRequest() *request {
 	e, a := c.executor, &c.attempt
 	if !c.keeps {
 		req := newRequest(a)
@@ -48,7 +48,7 @@ func (c *child) newDraftRequest() *request {
 	isOutgrown := subprocess.Outgrows(c.held, a.Namespace.ItemBytes)
 	suits := !c.mustEncode && !isOutgrown && e.suits(c, a.Attempt)
 	if !suits || !e.mayKeep(c, a) {
-		return &request{kind: encodeDraft, namespace: a.Namespace.Name}
+		return &request{kind: encodeWorkingCopy, namespace: a.Namespace.Name}
 	}
 	req := newRequest(a)
 	req.mayKeep, req.mustCollect = true, e.Agent.MustCollect(a.Attempt)
@@ -65,16 +65,16 @@ func (e *cellExecutor) mayKeep(c *child, a *runner.Attempt) bool {
 	return isCell && (c.keeps || e.hasPlaceForStatefulProcess(a.Namespace))
 }
 
-// hasPlaceForStatefulProcess reports whether a further child can keep the draft of a namespace. The
-// tracker counts only variables, so the further places for large drafts also need the memory of
-// their children.
+// hasPlaceForStatefulProcess reports whether a further child can keep the working copy of a
+// namespace. The tracker counts only variables, so the further places for large working copies also
+// need the memory of their children.
 func (e *cellExecutor) hasPlaceForStatefulProcess(next *attempts.CachedNamespace) bool {
 	const childBytes = 12 << 20 // that a child shares with no other one
 	var processes, large int
 	var bytes int64
 	count := func(ns *attempts.CachedNamespace, held int64) {
 		processes++
-		if ns.IsLargeDraft() {
+		if ns.IsLargeWorkingCopy() {
 			large++
 			bytes += max(held, 2*ns.ItemBytes) + childBytes
 		}
@@ -89,19 +89,19 @@ func (e *cellExecutor) hasPlaceForStatefulProcess(next *attempts.CachedNamespace
 	if e.cfg.Memory == 0 || bytes <= e.cfg.Memory {
 		places += min(large, e.largePlaces)
 	}
-	return processes <= places && (next.IsLargeDraft() || e.Agent.HasRoomForStatefulProcess())
+	return processes <= places && (next.IsLargeWorkingCopy() || e.Agent.HasRoomForStatefulProcess())
 }
 
-// servesStoreIntervals reports whether a child keeps a draft, or will keep the next one of its
-// namespace. Only the tracker ends such a child for its memory. The caller must hold the lock.
-func (c *child) servesStoreIntervals() bool { return c.keeps || c.namespace.AwaitsDraft() }
+// servesStoreIntervals reports whether a child keeps a working copy, or will keep the next one of
+// its namespace. Only the tracker ends such a child for its memory. The caller must hold the lock.
+func (c *child) servesStoreIntervals() bool { return c.keeps || c.namespace.AwaitsWorkingCopy() }
 
-// maxChildren returns the size of the pool, with the further places that large drafts use. The caller
-// must hold the lock.
+// maxChildren returns the size of the pool, with the further places that large working copies use.
+// The caller must hold the lock.
 func (e *cellExecutor) maxChildren() int {
 	large := 0
 	for _, c := range e.children {
-		if c.servesStoreIntervals() && c.namespace.IsLargeDraft() {
+		if c.servesStoreIntervals() && c.namespace.IsLargeWorkingCopy() {
 			large++
 		}
 	}
@@ -136,7 +136,7 @@ func (c *child) isAbandoned() bool {
 	return isIdleStatefulProcess && (c.namespace == nil || !c.namespace.IsKeptBy(c))
 }
 
-// retireAbandoned ends the processes of dropped drafts. The caller must hold the lock.
+// retireAbandoned ends the processes of dropped working copies. The caller must hold the lock.
 func (e *cellExecutor) retireAbandoned() {
 	for _, c := range slices.Clone(e.children) {
 		if c.isAbandoned() {
@@ -163,19 +163,19 @@ func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
 		return a.KilledInLoop(f)
 	case res.shortage != nil && a.InStoreInterval():
 		return res.shortage
-	case cr.request.kind == encodeDraft:
-		return runner.DraftLost(runner.StatefulProcessFailed + f.Text())
+	case cr.request.kind == encodeWorkingCopy:
+		return runner.WorkingCopyLost(runner.StatefulProcessFailed + f.Text())
 	case cr.inStatefulProcess && f.Kind == outcome.Memory:
-		return runner.DraftLost(runner.StatefulProcessOutgrown)
+		return runner.WorkingCopyLost(runner.StatefulProcessOutgrown)
 	case cr.inStatefulProcess && f.Kind == outcome.Internal:
-		return runner.DraftLost(f.Text())
+		return runner.WorkingCopyLost(f.Text())
 	}
 	return nil
 }
 
-// encodeDraft runs in the child, and answers a request to encode its kept changes.
-func (e *liveEngine) encodeDraft(ctx context.Context, req *request) *response {
-	d, err := e.namespace.EncodeDraft()
+// encodeWorkingCopy runs in the child, and answers a request to encode its kept changes.
+func (e *liveEngine) encodeWorkingCopy(ctx context.Context, req *request) *response {
+	d, err := e.namespace.EncodeWorkingCopy()
 	if err != nil {
 		return failureResponse(ctx, req, err)
 	}

@@ -18,17 +18,17 @@ const logKey = "v/log"
 
 // modelLeader follows the rules of the scheduler and of package leases for one holder.
 type modelLeader struct {
-	committed, drafted   string // logs
-	version, epoch       uint64
-	storeInterval, count uint64 // store interval is 0 in an ordinary round
-	staged               bool   // the store of this member is accepted, and waits for the others
-	assigned             []*api.Assign
-	known                uint64 // version that the worker has, as far as the leader knows; 0: none
-	toWorker             []*api.Instruction
+	committed, uncommitted string // logs
+	version, epoch         uint64
+	storeInterval, count   uint64 // store interval is 0 in an ordinary round
+	staged                 bool   // the store of this member is accepted, and waits for the others
+	assigned               []*api.Assign
+	known                  uint64 // version that the worker has, as far as the leader knows; 0: none
+	toWorker               []*api.Instruction
 }
 
-// draftModel connects a tracker to a leader, and to an executor whose processes can die.
-type draftModel struct {
+// workingCopyModel connects a tracker to a leader, and to an executor whose processes can die.
+type workingCopyModel struct {
 	modelLeader
 	t               *testing.T
 	rnd             *rand.Rand
@@ -45,22 +45,22 @@ type modelProcess struct {
 	dead bool
 }
 
-func (m *draftModel) next() uint64 {
+func (m *workingCopyModel) next() uint64 {
 	m.serial++
 	return m.serial
 }
 
-func (*draftModel) Cancel()                           {}
-func (*draftModel) Discard()                          {}
-func (*draftModel) Started(*api.AttemptRef)           {}
-func (*draftModel) Checkpoint(*api.CheckpointRequest) {}
-func (m *draftModel) ReportSoon(c *api.Complete)      { m.Report(c) }
-func (m *draftModel) Report(c *api.Complete) {
+func (*workingCopyModel) Cancel()                           {}
+func (*workingCopyModel) Discard()                          {}
+func (*workingCopyModel) Started(*api.AttemptRef)           {}
+func (*workingCopyModel) Checkpoint(*api.CheckpointRequest) {}
+func (m *workingCopyModel) ReportSoon(c *api.Complete)      { m.Report(c) }
+func (m *workingCopyModel) Report(c *api.Complete) {
 	m.toLeader = append(m.toLeader, func() { m.complete(c) })
 }
-func (m *draftModel) Answer(superstep.Encoding) {}
-func (m *draftModel) Forgot(string)             { m.toLeader = append(m.toLeader, func() { m.known = 0 }) }
-func (m *draftModel) Return(r *api.AttemptRef) {
+func (m *workingCopyModel) Answer(superstep.Encoding) {}
+func (m *workingCopyModel) Forgot(string)             { m.toLeader = append(m.toLeader, func() { m.known = 0 }) }
+func (m *workingCopyModel) Return(r *api.AttemptRef) {
 	m.toLeader = append(m.toLeader, func() {
 		if i := m.indexOf(r.Task); i >= 0 {
 			m.revokeFrom(i)
@@ -88,12 +88,12 @@ func (l *modelLeader) revokeFrom(i int) {
 // epoch.
 func (l *modelLeader) drop() {
 	l.revokeFrom(0)
-	l.storeInterval, l.count, l.staged, l.drafted = 0, 0, false, l.committed
+	l.storeInterval, l.count, l.staged, l.uncommitted = 0, 0, false, l.committed
 	l.epoch++
 }
 
 // send sends an assignment. Only the first one of the line gets a load.
-func (m *draftModel) send(a *api.Assign) {
+func (m *workingCopyModel) send(a *api.Assign) {
 	in := &api.Assign{Task: a.Task, Namespace: "n", Epoch: a.Epoch, Step: a.Step, Order: a.Order}
 	if a == m.assigned[0] && m.known != m.version {
 		in.Load = &api.Load{Version: m.version}
@@ -107,7 +107,7 @@ func (m *draftModel) send(a *api.Assign) {
 	m.toWorker = append(m.toWorker, assign(in))
 }
 
-func (m *draftModel) assignTask() {
+func (m *workingCopyModel) assignTask() {
 	last := len(m.assigned) - 1
 	isStoring := m.staged || (last >= 0 && m.assigned[last].Step.Stores)
 	if isStoring || last > 1 {
@@ -124,7 +124,7 @@ func (m *draftModel) assignTask() {
 	m.send(a)
 }
 
-func (m *draftModel) complete(c *api.Complete) {
+func (m *workingCopyModel) complete(c *api.Complete) {
 	i := m.indexOf(c.Task)
 	if i < 0 {
 		m.void(c.Task)
@@ -139,25 +139,25 @@ func (m *draftModel) complete(c *api.Complete) {
 	a := m.assigned[0]
 	m.assigned = m.assigned[1:]
 	if !a.Step.Stores {
-		if seen := string(c.Outcome.Value); seen != m.drafted {
-			m.t.Fatalf("%s has run on %q, want %q", c.Task, seen, m.drafted)
+		if seen := string(c.Outcome.Value); seen != m.uncommitted {
+			m.t.Fatalf("%s has run on %q, want %q", c.Task, seen, m.uncommitted)
 		}
-		m.drafted += c.Cause
+		m.uncommitted += c.Cause
 	}
 	m.acceptItems(a, c)
 	ref := &api.AttemptRef{Task: c.Task, Attempt: 1, Version: m.known + 1}
 	m.toWorker = append(m.toWorker, &api.Instruction{Do: &api.Instruction_Settled{Settled: ref}})
 }
 
-func (m *draftModel) acceptItems(a *api.Assign, c *api.Complete) {
-	got, want := m.committed, m.drafted
+func (m *workingCopyModel) acceptItems(a *api.Assign, c *api.Complete) {
+	got, want := m.committed, m.uncommitted
 	if len(c.Put) > 0 {
 		got = string(c.Put[0].Value)
 	}
 	m.known = m.version + uint64(len(c.Put))
 	switch {
 	case m.storeInterval == 0:
-		m.committed, m.version = m.drafted, m.known
+		m.committed, m.version = m.uncommitted, m.known
 	case a.Step.Stores:
 		m.staged = true
 	default:
@@ -170,7 +170,7 @@ func (m *draftModel) acceptItems(a *api.Assign, c *api.Complete) {
 }
 
 // endStore commits a store, or drops it because another member has failed.
-func (m *draftModel) endStore() {
+func (m *workingCopyModel) endStore() {
 	switch {
 	case !m.staged:
 	case m.rnd.IntN(3) == 0:
@@ -179,15 +179,15 @@ func (m *draftModel) endStore() {
 		m.version += m.rnd.Uint64N(3) // other holders reuse the number of the dropped version
 	default:
 		m.counts["stores"]++
-		if m.drafted != m.committed {
+		if m.uncommitted != m.committed {
 			m.version++
 		}
-		m.committed, m.storeInterval, m.count, m.staged = m.drafted, 0, 0, false
+		m.committed, m.storeInterval, m.count, m.staged = m.uncommitted, 0, 0, false
 	}
 }
 
 // reconnect loses all messages on their way, and begins a new stream.
-func (m *draftModel) reconnect() {
+func (m *workingCopyModel) reconnect() {
 	m.toLeader, m.toWorker, m.known = nil, nil, 0
 	var hello api.Hello
 	m.tracker.FillHello(&hello)
@@ -207,7 +207,7 @@ func (m *draftModel) reconnect() {
 }
 
 // work starts or ends an attempt.
-func (m *draftModel) work() {
+func (m *workingCopyModel) work() {
 	a := m.running
 	if a == nil {
 		m.running = m.tracker.Next()
@@ -237,7 +237,7 @@ func (m *draftModel) work() {
 	m.tracker.Finish(a, m.runIn(a, p), time.Time{})
 }
 
-func (m *draftModel) runIn(a *Attempt, p *modelProcess) Report {
+func (m *workingCopyModel) runIn(a *Attempt, p *modelProcess) Report {
 	c := &api.Complete{Task: a.Task, Attempt: 1, Epoch: a.Assign.Epoch, Base: a.Base, Ending: api.Ending_SUCCESS}
 	c.Cause, c.Outcome = fmt.Sprint(m.next(), " "), &api.Outcome{Value: []byte(p.log)}
 	p.log += c.Cause
@@ -253,14 +253,14 @@ func (m *draftModel) runIn(a *Attempt, p *modelProcess) Report {
 	return r
 }
 
-func (m *draftModel) disturb() {
+func (m *workingCopyModel) disturb() {
 	switch m.rnd.IntN(6) {
 	case 0:
 		m.drop()
 	case 1:
-		m.tracker.Limits = DraftLimits{Own: int64(m.rnd.IntN(2))} // the draft fits, or is lost
+		m.tracker.Limits = WorkingCopyLimits{Own: int64(m.rnd.IntN(2))} // the working copy fits, or is lost
 		m.tracker.Evict(0)
-		m.tracker.Limits = DraftLimits{}
+		m.tracker.Limits = WorkingCopyLimits{}
 	case 2:
 		m.revokeFrom(m.rnd.IntN(len(m.assigned) + 1))
 	case 3:
@@ -272,7 +272,7 @@ func (m *draftModel) disturb() {
 	}
 }
 
-func (m *draftModel) step() {
+func (m *workingCopyModel) step() {
 	switch n := m.rnd.IntN(100); {
 	case n < 3:
 		m.disturb()
@@ -293,13 +293,14 @@ func (m *draftModel) step() {
 	}
 }
 
-// TestDraftsAgainstModel checks that no accepted attempt has run on a dropped draft, on a part of a
-// draft or on a store that was not committed, and that each store has exactly the accepted changes.
-func TestDraftsAgainstModel(t *testing.T) {
+// TestWorkingCopiesAgainstModel checks that no accepted attempt has run on a dropped working copy,
+// on a part of a working copy or on a store that was not committed, and that each store has exactly
+// the accepted changes.
+func TestWorkingCopiesAgainstModel(t *testing.T) {
 	counts := map[string]int{}
 	for seed := range uint64(200) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := &draftModel{modelLeader: modelLeader{version: 1, epoch: 1}, t: t, rnd: rand.New(rand.NewPCG(seed, 0)), counts: counts}
+			m := &workingCopyModel{modelLeader: modelLeader{version: 1, epoch: 1}, t: t, rnd: rand.New(rand.NewPCG(seed, 0)), counts: counts}
 			m.tracker = New(m, 1)
 			for range 3000 {
 				m.step()

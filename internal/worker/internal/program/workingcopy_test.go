@@ -10,12 +10,12 @@ import (
 	"farm/internal/api"
 	"farm/internal/program/gobuild"
 	"farm/internal/testutil/tier"
-	"farm/internal/worker/internal/drafttest"
 	"farm/internal/worker/internal/program"
 	"farm/internal/worker/internal/program/testdata/objects"
+	"farm/internal/worker/internal/workingcopytest"
 )
 
-// loggingMethods is a drafttest.Worker.
+// loggingMethods is a workingcopytest.Worker.
 type loggingMethods struct {
 	*machine
 	pid       int
@@ -24,14 +24,14 @@ type loggingMethods struct {
 
 func (w *loggingMethods) Say(i *api.Instruction) { w.say(i) }
 
-func (w *loggingMethods) Run(in *api.Assign, v drafttest.Variant, word string) *api.Complete {
+func (w *loggingMethods) Run(in *api.Assign, v workingcopytest.Variant, word string) *api.Complete {
 	w.adjust = func(a *api.Assign) {
 		a.Namespace, a.Epoch, a.Step, a.Load, a.Order = in.Namespace, in.Epoch, in.Step, in.Load, in.Order
 	}
-	input, err := json.Marshal(objects.Entry{Word: word, Fails: v == drafttest.Fails, Remembers: w.remembers})
+	input, err := json.Marshal(objects.Entry{Word: word, Fails: v == workingcopytest.Fails, Remembers: w.remembers})
 	w.must(err)
 	work := &api.Work{Call: "Diary.Add", Inputs: [][]byte{input}}
-	if v == drafttest.Other {
+	if v == workingcopytest.Other {
 		work.Args = map[string]string{"other": "process"}
 	}
 	w.assign(in.Task, work)
@@ -51,14 +51,14 @@ func (w *loggingMethods) Kill() {
 
 func TestGeneratedStoreIntervalsOfMethods(t *testing.T) {
 	tier.Gate(t)
-	drafttest.Run(t, &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}, 1, 200)
+	workingcopytest.Run(t, &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}, 1, 200)
 }
 
 func TestGeneratedStoreIntervalsWithoutStatefulProcesses(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}
 	w.executor.SetPlaces(0, 0, 1<<30)
-	drafttest.Run(t, w, 1, 200)
+	workingcopytest.Run(t, w, 1, 200)
 }
 
 func TestStoreIntervalsOfAnEarlierProgram(t *testing.T) {
@@ -67,12 +67,12 @@ func TestStoreIntervalsOfAnEarlierProgram(t *testing.T) {
 		t.Skip("it compiles the runtime of a release")
 	}
 	m := startBoxes(t, buildAsStored(t))
-	drafttest.Run(t, &loggingMethods{machine: m, remembers: true}, 1, 100)
+	workingcopytest.Run(t, &loggingMethods{machine: m, remembers: true}, 1, 100)
 }
 
 // The pool has one place for a stateful process, and room for fewer processes than the loop has
 // namespaces.
-func TestOnlyAStatefulProcessTakesItsDraftAlong(t *testing.T) {
+func TestOnlyAStatefulProcessTakesItsWorkingCopyAlong(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
 	w.executor.SetPlaces(1, 0, 1<<30)
@@ -81,7 +81,7 @@ func TestOnlyAStatefulProcessTakesItsDraftAlong(t *testing.T) {
 		if count > 0 {
 			a.Load, a.Step = nil, &api.StepPlace{Stretch: 1, Draft: uint64(count - 1)}
 		}
-		return w.Run(a, drafttest.Usual, strconv.Itoa(count))
+		return w.Run(a, workingcopytest.Usual, strconv.Itoa(count))
 	}
 	killLast := func() {
 		pid := w.pid
@@ -116,14 +116,14 @@ func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
 	run := func(name string, count uint64, load *api.Load) *api.Complete {
 		place := &api.StepPlace{Stretch: 1, Draft: count}
-		return w.Run(&api.Assign{Task: fmt.Sprint(name, count), Namespace: name, Epoch: 1, Load: load, Step: place}, drafttest.Usual, "x")
+		return w.Run(&api.Assign{Task: fmt.Sprint(name, count), Namespace: name, Epoch: 1, Load: load, Step: place}, workingcopytest.Usual, "x")
 	}
 	killLast := func() {
 		pid := w.pid
 		w.Kill()
 		w.awaitDeath(pid)
 	}
-	declared := w.Run(&api.Assign{Task: "first", Namespace: "first", Epoch: 1, Load: &api.Load{}}, drafttest.Usual, "x").Put
+	declared := w.Run(&api.Assign{Task: "first", Namespace: "first", Epoch: 1, Load: &api.Load{}}, workingcopytest.Usual, "x").Put
 	run("declared", 0, &api.Load{Version: 1, Items: declared})
 	killLast()
 	if c := run("declared", 1, nil); c.Ending != api.Ending_DRAFT_LOST {
@@ -136,12 +136,12 @@ func TestNewProcessKeepsItsChangesUnlessItDeclares(t *testing.T) {
 	}
 }
 
-// This worker has no limit for drafts, so only the first call of a store interval measures its
-// process.
+// This worker has no limit for working copies, so only the first call of a store interval measures
+// its process.
 func TestStatefulProcessCollectsOnlyOnRequest(t *testing.T) {
 	tier.Nightly(t)
 	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
-	w.Run(&api.Assign{Task: "first", Namespace: "a", Epoch: 1, Load: &api.Load{}}, drafttest.Usual, "x")
+	w.Run(&api.Assign{Task: "first", Namespace: "a", Epoch: 1, Load: &api.Load{}}, workingcopytest.Usual, "x")
 	var collections []string
 	for count := range uint64(3) {
 		w.adjust = func(a *api.Assign) {

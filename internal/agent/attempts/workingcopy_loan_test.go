@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPinnedDraftsBorrowFromTheOffer(t *testing.T) {
+func TestPinnedWorkingCopiesBorrowFromTheOffer(t *testing.T) {
 	m := newMemoryTest(t)
 	m.Limits.Own = 17 * mib
 	m.Limits.AllowLoan(1<<30, "its machine")
@@ -44,7 +44,7 @@ func TestLoanEndsAtTheLimitOfTheMachine(t *testing.T) {
 	}
 }
 
-func TestLoanPrecedesTheNextDrafts(t *testing.T) {
+func TestLoanPrecedesTheNextWorkingCopies(t *testing.T) {
 	m := newMemoryTest(t)
 	m.Limits.Offered, m.Limits.Own = 1000*mib, 40*mib
 	m.Limits.AllowLoan(1<<30, "its machine")

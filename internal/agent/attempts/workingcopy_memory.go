@@ -6,28 +6,31 @@ import (
 	"slices"
 )
 
-// A draft is work, so the worker's account (package agent) never evicts it. The tracker makes the loop
-// store while the drafts and their largest store still fit into that account, and into two further limits:
+// A working copy is work, so the worker's account (package agent) never evicts it. The tracker
+// makes the loop store while the working copies and their largest store still fit into that
+// account, and into two further limits:
 //
-//   - A process has each variable twice, encoded and decoded. So the variables of all drafts get
-//     draftPercent of the memory that the worker offers, less what other tasks really use of their
-//     requests. A request that is only booked takes nothing away.
-//   - A draft without a stateful process is in the items, and so in the worker's own process. These
-//     pinned bytes get DraftLimits.Own, and can borrow more (draftloan.go).
+//   - A process has each variable twice, encoded and decoded. So the variables of all working
+//     copies get workingCopyPercent of the memory that the worker offers, less what other tasks
+//     really use of their requests. A request that is only booked takes nothing away.
+//   - A working copy without a stateful process is in the items, and so in the worker's own
+//     process. These pinned bytes get WorkingCopyLimits.Own, and can borrow more
+//     (workingcopy_loan.go).
 //
 // The worker needs no third copy of a stateful process's variables. If the cache is full, it sheds
 // the chunks that the farm has too, and fetches them again for a patch. A store passes through it
 // in portions. For example, a node with 170 MiB of cache runs eight namespaces of 100 MiB. They
 // stay in their processes, and only one at a time is in the node while it is being stored.
 //
-// Beyond a limit, the loop stores (draftshortage.go). A draft is lost only as a last resort, see relieve.
+// Beyond a limit, the loop stores (workingcopy_shortage.go). A working copy is lost only as a last
+// resort, see relieve.
 
 const (
-	// draftPercent leaves a tenth of the offer for garbage and for the processes themselves.
-	draftPercent = 45
-	// LargeDraftBytes is the size from which a namespace takes more memory than its process does.
-	// Executors have further places for the processes of such drafts.
-	LargeDraftBytes = 4 << 20
+	// workingCopyPercent leaves a tenth of the offer for garbage and for the processes themselves.
+	workingCopyPercent = 45
+	// LargeWorkingCopyBytes is the size from which a namespace takes more memory than its process
+	// does. Executors have further places for the processes of such working copies.
+	LargeWorkingCopyBytes = 4 << 20
 	// ReserveBytes is the most memory that a worker takes for its namespaces beyond its --memory. The account
 	// uses half of it. The rest is for the worker's own process, its unused children, and the growth of a
 	// process between two measurements.
@@ -37,8 +40,8 @@ const (
 	statefulProcessBytes = 2 << 20
 )
 
-// DraftLimits has the memory for drafts, in bytes. A zero means no limit.
-type DraftLimits struct {
+// WorkingCopyLimits has the memory for working copies, in bytes. A zero means no limit.
+type WorkingCopyLimits struct {
 	Offered    int64  // the worker's --memory
 	IsStated   bool   // the operator has set Offered, so the worker refuses a namespace that exceeds it
 	Own        int64  // for pinned bytes
@@ -51,10 +54,10 @@ type DraftLimits struct {
 }
 
 // Plan returns the bytes up to which the worker plans the memory of its namespaces.
-func (l *DraftLimits) Plan() int64 { return l.Offered + ReserveBytes/4 }
+func (l *WorkingCopyLimits) Plan() int64 { return l.Offered + ReserveBytes/4 }
 
 // Ceiling returns the bytes beyond which the measured memory of the namespaces must not stay.
-func (l *DraftLimits) Ceiling() int64 { return l.Offered + ReserveBytes/2 }
+func (l *WorkingCopyLimits) Ceiling() int64 { return l.Offered + ReserveBytes/2 }
 
 // BookedUse is the memory that running attempts really use of their requests, in bytes.
 type BookedUse struct {
@@ -74,17 +77,17 @@ func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
 	}
 }
 
-// draftBytes is the memory of one namespace that store intervals use, or of all of them.
-type draftBytes struct {
+// workingCopyBytes is the memory of one namespace that store intervals use, or of all of them.
+type workingCopyBytes struct {
 	all        int64 // variables, also between two store intervals
-	open       int64 // the part in open drafts
-	pinned     int64 // items of open drafts that only this worker has
-	unmeasured int64 // further memory of their stateful processes, see draftgrowth.go
+	open       int64 // the part in open working copies
+	pinned     int64 // items of open working copies that only this worker has
+	unmeasured int64 // further memory of their stateful processes, see workingcopy_growth.go
 	held       int64 // measured memory of their stateful processes
 	overhead   int64 // memory that these would have without variables
 }
 
-func (b *draftBytes) add(other draftBytes, sign int64) {
+func (b *workingCopyBytes) add(other workingCopyBytes, sign int64) {
 	b.all += sign * other.all
 	b.open += sign * other.open
 	b.pinned += sign * other.pinned
@@ -93,9 +96,9 @@ func (b *draftBytes) add(other draftBytes, sign int64) {
 	b.overhead += sign * other.overhead
 }
 
-// draftMemory is the part of a Tracker that limits its drafts.
-type draftMemory struct {
-	draftBytes
+// workingCopyMemory is the part of a Tracker that limits its working copies.
+type workingCopyMemory struct {
+	workingCopyBytes
 	// members has the namespaces whose last attempts were in store intervals, the most recent one
 	// first, until releaseIdleMembers. A full cache asks for room after each task, and can have
 	// 200,000 others.
@@ -105,9 +108,10 @@ type draftMemory struct {
 	storeBytes  int64      // their variables
 	afterStores []*CachedNamespace
 	cacheBytes  int64 // as in the last call of Evict
-	borrowed    int64 // for pinned bytes beyond DraftLimits.Own
+	borrowed    int64 // for pinned bytes beyond WorkingCopyLimits.Own
 	mostPinned  int64 // of one namespace, since the worker last had no pinned bytes
-	// mostChanging is the greatest result of changingBytes since the worker last had no open draft.
+	// mostChanging is the greatest result of changingBytes since the worker last had no open
+	// working copy.
 	mostChanging int64
 
 	// The last store interval that the worker has given up for lack of memory.
@@ -115,103 +119,109 @@ type draftMemory struct {
 	lostBecause       string
 }
 
-// AwaitsDraft reports whether a large namespace is between the calls of two store intervals of its
-// loop. The tracker then counts the memory of its process and evicts the namespace if necessary, so
-// an executor need not. The namespace can be nil.
-func (ns *CachedNamespace) AwaitsDraft() bool {
-	if !ns.IsLargeDraft() || !ns.inStoreIntervals() || ns.Items == nil {
+// AwaitsWorkingCopy reports whether a large namespace is between the calls of two store intervals
+// of its loop. The tracker then counts the memory of its process and evicts the namespace if
+// necessary, so an executor need not. The namespace can be nil.
+func (ns *CachedNamespace) AwaitsWorkingCopy() bool {
+	if !ns.IsLargeWorkingCopy() || !ns.inStoreIntervals() || ns.Items == nil {
 		return false
 	}
-	return !ns.hasOpenDraft() || ns.draft.storing || !ns.draft.hasRun
+	return !ns.hasOpenWorkingCopy() || ns.workingCopy.storing || !ns.workingCopy.hasRun
 }
 
-// IsLargeDraft reports whether a namespace, which can be nil, has at least LargeDraftBytes.
-func (ns *CachedNamespace) IsLargeDraft() bool { return ns != nil && ns.ItemBytes >= LargeDraftBytes }
+// IsLargeWorkingCopy reports whether a namespace, which can be nil, has at least
+// LargeWorkingCopyBytes.
+func (ns *CachedNamespace) IsLargeWorkingCopy() bool {
+	return ns != nil && ns.ItemBytes >= LargeWorkingCopyBytes
+}
 
 // recordInStoreIntervals follows the attempt whose turn it is in a namespace.
 func (t *Tracker) recordInStoreIntervals(a *Attempt) {
 	switch ns := a.Namespace; {
 	case ns.inStoreIntervals() && a.InStoreInterval():
-		t.drafts.members.MoveToFront(ns.member)
+		t.workingCopies.members.MoveToFront(ns.member)
 	case a.InStoreInterval():
-		ns.member = t.drafts.members.PushFront(ns)
+		ns.member = t.workingCopies.members.PushFront(ns)
 		t.updateMemory(ns)
 	case ns.inStoreIntervals():
-		t.drafts.removeMember(ns)
+		t.workingCopies.removeMember(ns)
 		t.updateMemory(ns)
 	}
 }
 
 func (ns *CachedNamespace) inStoreIntervals() bool { return ns.member != nil }
 
-func (d *draftMemory) removeMember(ns *CachedNamespace) {
+func (d *workingCopyMemory) removeMember(ns *CachedNamespace) {
 	if ns.inStoreIntervals() {
 		d.members.Remove(ns.member)
 		ns.member, ns.memory = nil, statefulProcessMemory{}
 	}
 }
 
-// measureDraft returns the memory of a namespace in store intervals.
-func (ns *CachedNamespace) measureDraft() (b draftBytes) {
+// measureWorkingCopy returns the memory of a namespace in store intervals.
+func (ns *CachedNamespace) measureWorkingCopy() (b workingCopyBytes) {
 	if !ns.inStoreIntervals() {
 		return b
 	}
 	b.all = ns.variableBytes()
-	isOpen := ns.hasOpenDraft()
+	isOpen := ns.hasOpenWorkingCopy()
 	pinned := ns.ItemBytes
 	for key, x := range ns.Large {
-		if !ns.hasDrafted(key) {
+		if !ns.isUncommitted(key) {
 			pinned -= int64(x.Size() - len(x.beginning))
 		}
 	}
 	if isOpen {
 		b.open, b.unmeasured = b.all, ns.unmeasuredBytes()
 	}
-	if isOpen && !ns.draft.storing {
+	if isOpen && !ns.workingCopy.storing {
 		b.pinned = pinned
 	}
-	if isOpen && ns.draft.statefulProcess != nil {
+	if isOpen && ns.workingCopy.statefulProcess != nil {
 		b.held, b.overhead = ns.memory.held, ns.memory.fresh+statefulProcessBytes
 	}
 	return b
 }
 
-// hasDrafted reports whether the farm lacks the present item of a key, because it belongs to a draft.
-func (ns *CachedNamespace) hasDrafted(key string) bool {
-	if ns.draft == nil {
+// isUncommitted reports whether the farm lacks the present item of a key, because it belongs to a
+// working copy.
+func (ns *CachedNamespace) isUncommitted(key string) bool {
+	if ns.workingCopy == nil {
 		return false
 	}
-	_, isChanged := ns.draft.changed[key]
+	_, isChanged := ns.workingCopy.changed[key]
 	return isChanged
 }
 
 // variableLimit returns the size of variables up to which loops should run in store intervals.
 func (t *Tracker) variableLimit() int64 {
 	free := max(t.Limits.Offered-t.Booked.Foreign, 0)
-	return min(free*draftPercent/100, max(free-t.Booked.Rounds, 0)/2)
+	return min(free*workingCopyPercent/100, max(free-t.Booked.Rounds, 0)/2)
 }
 
-// peakOf estimates the memory of drafts with so many bytes of variables, while a store encodes the given part of them.
+// peakOf estimates the memory of working copies with so many bytes of variables, while a store
+// encodes the given part of them.
 func (t *Tracker) peakOf(variables, changing int64) int64 {
 	copies := int64(2) // in the stateful process and in the worker
 	if t.Limits.isApart {
 		copies = 1
 	}
-	pinned := min(t.drafts.pinned, variables)
-	return 2*(variables-pinned) + pinned + t.drafts.overhead + copies*changing
+	pinned := min(t.workingCopies.pinned, variables)
+	return 2*(variables-pinned) + pinned + t.workingCopies.overhead + copies*changing
 }
 
-// HasRoomForStatefulProcess reports whether a further small draft can have a process of its own.
-// The processes leave a third of their memory free, so that the variables can grow.
+// HasRoomForStatefulProcess reports whether a further small working copy can have a process of its
+// own. The processes leave a third of their memory free, so that the variables can grow.
 func (t *Tracker) HasRoomForStatefulProcess() bool {
-	d := &t.drafts
+	d := &t.workingCopies
 	return t.Limits.Offered == 0 || t.peakOf(d.all, d.mostChanging)+d.overhead/2 < t.Limits.Offered
 }
 
-// IsCrowdedByDrafts reports whether an attempt that needs so many bytes would fit after the stores of all loops.
-func (t *Tracker) IsCrowdedByDrafts(bytes int64) bool {
-	drafts := t.peakOf(t.drafts.open, 0)
-	return drafts >= LargeDraftBytes && t.drafts.open > 0 && bytes+drafts > t.Limits.Plan()
+// IsCrowdedByWorkingCopies reports whether an attempt that needs so many bytes would fit after the
+// stores of all loops.
+func (t *Tracker) IsCrowdedByWorkingCopies(bytes int64) bool {
+	workingCopies := t.peakOf(t.workingCopies.open, 0)
+	return workingCopies >= LargeWorkingCopyBytes && t.workingCopies.open > 0 && bytes+workingCopies > t.Limits.Plan()
 }
 
 // exceedsOffer reports whether the processes for so many bytes of variables do not fit at all.
@@ -229,7 +239,7 @@ func (t *Tracker) lackOfOffer(bytes int64) string {
 	return text
 }
 
-// lackForStore explains why drafts leave no room for their largest store.
+// lackForStore explains why working copies leave no room for their largest store.
 func (t *Tracker) lackForStore(bytes, changing int64) string {
 	return fmt.Sprintf("its loops need %d MiB to keep and store %d MiB of variables, but its --memory is %d MiB",
 		t.peakOf(bytes, changing)>>20, bytes>>20, t.Limits.Offered>>20)
@@ -237,67 +247,67 @@ func (t *Tracker) lackForStore(bytes, changing int64) string {
 
 func (t *Tracker) lackOfOwnMemory() string {
 	limit, setting := t.Limits.pinnedLimit()
-	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB", t.drafts.pinned>>20, setting, limit>>20)
+	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB", t.workingCopies.pinned>>20, setting, limit>>20)
 }
 
-// refuseIfFull gives up a store interval whose next draft would not fit. That interval has only
-// just begun.
+// refuseIfFull gives up a store interval whose next working copy would not fit. That interval has
+// only just begun.
 func (t *Tracker) refuseIfFull(a *Attempt) {
-	if a.draft > 0 || a.Namespace.draft != nil {
+	if a.workingCopy > 0 || a.Namespace.workingCopy != nil {
 		return
 	}
-	if bytes := t.drafts.open + a.Namespace.variableBytes(); t.exceedsOffer(bytes) {
+	if bytes := t.workingCopies.open + a.Namespace.variableBytes(); t.exceedsOffer(bytes) {
 		t.loseStoreInterval(a.storeInterval, t.lackOfOffer(bytes))
 	}
 }
 
-// relieve gives up the store interval with the largest draft if the worker cannot wait for a store:
-// another task uses the memory that it was promised, the stateful processes have outgrown the
-// account within one round, or the worker's own process could run out of memory.
+// relieve gives up the store interval with the largest working copy if the worker cannot wait for a
+// store: another task uses the memory that it was promised, the stateful processes have outgrown
+// the account within one round, or the worker's own process could run out of memory.
 func (t *Tracker) relieve() {
 	maxPinned, _ := t.Limits.pinnedLimit()
-	switch d := &t.drafts; {
+	switch d := &t.workingCopies; {
 	case t.Booked.Foreign > 0 && d.open > 0 && t.exceedsOffer(d.open):
-		t.loseStoreInterval(t.largestStoreInterval(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
+		t.loseStoreInterval(t.largestStoreInterval(func(b workingCopyBytes) int64 { return b.open }), t.lackOfOffer(d.open))
 	case t.Limits.IsStated && d.held+t.PinnedShare() > t.Limits.Ceiling():
-		t.loseStoreInterval(t.largestStoreInterval(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
+		t.loseStoreInterval(t.largestStoreInterval(func(b workingCopyBytes) int64 { return b.open }), t.lackOfOffer(d.open))
 	case maxPinned > 0 && d.pinned > maxPinned+maxPinned/3:
-		t.loseStoreInterval(t.largestStoreInterval(func(b draftBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
+		t.loseStoreInterval(t.largestStoreInterval(func(b workingCopyBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
 	}
 }
 
-// largestStoreInterval returns the store interval whose open drafts have the greatest size.
-func (t *Tracker) largestStoreInterval(size func(draftBytes) int64) (largest uint64) {
+// largestStoreInterval returns the store interval whose open working copies have the greatest size.
+func (t *Tracker) largestStoreInterval(size func(workingCopyBytes) int64) (largest uint64) {
 	sizes := map[uint64]int64{}
 	for e := t.recent.Front(); e != nil; e = e.Next() {
 		ns := e.Value.(*CachedNamespace)
-		if !ns.hasOpenDraft() {
+		if !ns.hasOpenWorkingCopy() {
 			continue
 		}
-		sizes[ns.draft.storeInterval] += size(ns.countedDraft)
-		if sizes[ns.draft.storeInterval] > sizes[largest] {
-			largest = ns.draft.storeInterval
+		sizes[ns.workingCopy.storeInterval] += size(ns.countedWorkingCopy)
+		if sizes[ns.workingCopy.storeInterval] > sizes[largest] {
+			largest = ns.workingCopy.storeInterval
 		}
 	}
 	return largest
 }
 
-// loseStoreInterval gives up all drafts of a store interval for lack of memory. Its next task
-// reports that.
+// loseStoreInterval gives up all working copies of a store interval for lack of memory. Its next
+// task reports that.
 func (t *Tracker) loseStoreInterval(interval uint64, cause string) {
-	t.drafts.lostStoreInterval, t.drafts.lostBecause = interval, cause
+	t.workingCopies.lostStoreInterval, t.workingCopies.lostBecause = interval, cause
 	for _, ns := range t.namespaces { // the order does not matter
-		if ns.hasOpenDraft() && ns.draft.storeInterval == interval {
-			ns.loseDraft(cause)
+		if ns.hasOpenWorkingCopy() && ns.workingCopy.storeInterval == interval {
+			ns.loseWorkingCopy(cause)
 			t.updateMemory(ns)
 		}
 	}
 }
 
 // limitMembers evicts the namespaces between two store intervals whose processes do not fit beside
-// the drafts. It then sheds chunks, until all namespaces fit into so many bytes.
+// the working copies. It then sheds chunks, until all namespaces fit into so many bytes.
 func (t *Tracker) limitMembers(limit int64) {
-	d := &t.drafts
+	d := &t.workingCopies
 	hasTooManyProcesses := func() bool { return t.Limits.Offered > 0 && d.all > d.open && d.all > t.variableLimit() }
 	for e := d.members.Back(); e != nil && hasTooManyProcesses(); {
 		ns := e.Value.(*CachedNamespace)
@@ -324,7 +334,7 @@ func (t *Tracker) dropChunks(ns *CachedNamespace) {
 		return
 	}
 	for key, x := range ns.Large {
-		if !ns.hasDrafted(key) {
+		if !ns.isUncommitted(key) {
 			x.chunks.Store(nil)
 		}
 	}

@@ -10,21 +10,22 @@ import (
 	"farm/internal/chunk"
 )
 
-// In a store interval of a loop, reports have no items. The changes stay on the worker as a draft,
-// until a task that stores reports all of them. See "Drafts" in the package comment.
+// In a store interval of a loop, reports have no items. The changes stay on the worker as a working
+// copy, until a task that stores reports all of them. See "Working copies" in the package comment.
 //
-// A draft is never undone. Each task names the number of tasks before it, and runs only if exactly
-// so many have succeeded in the draft. So one attempt at most succeeds for each number, and if the
-// leader has counted n tasks, it has counted the same n as the worker. For example, a new stream
-// voids the report of the fifth task. If the leader had accepted that report, the next task names
-// five predecessors, and runs. Otherwise it names four, and the worker reports the draft as lost.
+// A working copy is never undone. Each task names the number of tasks before it, and runs only if
+// exactly so many have succeeded in the working copy. So one attempt at most succeeds for each
+// number, and if the leader has counted n tasks, it has counted the same n as the worker. For
+// example, a new stream voids the report of the fifth task. If the leader had accepted that report,
+// the next task names five predecessors, and runs. Otherwise it names four, and the worker reports
+// the working copy as lost.
 
 // Process identifies a process of an executor. The tracker only compares it.
 type Process any
 
-// draft describes the changes of a namespace in a store interval. It exists from the first success
-// on. While it exists, the items can differ from every committed version.
-type draft struct {
+// workingCopy describes the changes of a namespace in a store interval. It exists from the first
+// success on. While it exists, the items can differ from every committed version.
+type workingCopy struct {
 	storeInterval   uint64
 	tasks           uint64          // that have succeeded in it
 	changed         map[string]bool // keys that it has put or deleted; true if the committed version has the key
@@ -37,23 +38,23 @@ type draft struct {
 	used            time.Time       // end of its last attempt
 }
 
-// DraftRef refers to a draft even after its end. The zero value refers to none.
-type DraftRef struct{ draft *draft }
+// WorkingCopyRef refers to a working copy even after its end. The zero value refers to none.
+type WorkingCopyRef struct{ workingCopy *workingCopy }
 
-// Draft returns the present draft of the namespace.
-func (ns *CachedNamespace) Draft() DraftRef { return DraftRef{ns.draft} }
+// WorkingCopy returns the present working copy of the namespace.
+func (ns *CachedNamespace) WorkingCopy() WorkingCopyRef { return WorkingCopyRef{ns.workingCopy} }
 
-// IsDropped reports whether the draft is lost, or has left the worker before a later task has shown
-// that its store is committed. Its rounds can then run again.
-func (r DraftRef) IsDropped() bool { return r.draft != nil && r.draft.lost != "" }
+// IsDropped reports whether the working copy is lost, or has left the worker before a later task
+// has shown that its store is committed. Its rounds can then run again.
+func (r WorkingCopyRef) IsDropped() bool { return r.workingCopy != nil && r.workingCopy.lost != "" }
 
 // storeIntervalPlace is the place of an attempt in a store interval, as in api.StepPlace. It is
 // zero outside.
 type storeIntervalPlace struct {
-	storeInterval, draft uint64
-	stores               bool
-	mayRemove            bool   // the draft goes on after a removal of its namespace
-	opens, reports       uint64 // numbers of fast-path runs
+	storeInterval, workingCopy uint64
+	stores                     bool
+	mayRemove                  bool   // the working copy goes on after a removal of its namespace
+	opens, reports             uint64 // numbers of fast-path runs
 }
 
 func storeIntervalPlaceOf(in *api.Assign) storeIntervalPlace {
@@ -61,24 +62,25 @@ func storeIntervalPlaceOf(in *api.Assign) storeIntervalPlace {
 		return storeIntervalPlace{}
 	}
 	p := in.Step
-	return storeIntervalPlace{storeInterval: p.Stretch, draft: p.Draft, stores: p.Stores, mayRemove: p.FallsBack, opens: p.OpensSprint, reports: p.ReportsSprint}
+	return storeIntervalPlace{storeInterval: p.Stretch, workingCopy: p.Draft, stores: p.Stores, mayRemove: p.FallsBack, opens: p.OpensSprint, reports: p.ReportsSprint}
 }
 
-// InStoreInterval reports whether the changes of the attempt go into a draft.
+// InStoreInterval reports whether the changes of the attempt go into a working copy.
 func (a *Attempt) InStoreInterval() bool { return a.storeInterval != 0 }
 
-// Stores reports whether the attempt runs no code, and reports the changes of its draft. An
-// executor gets it only if the draft has a stateful process, and then ends it with Tracker.Encoded.
+// Stores reports whether the attempt runs no code, and reports the changes of its working copy. An
+// executor gets it only if the working copy has a stateful process, and then ends it with
+// Tracker.Encoded.
 func (a *Attempt) Stores() bool { return a.stores }
 
 // MustCheckCode reports whether an executor must set NeedsStores before it runs the attempt. Only
 // the parts of a loop bring code into a store interval, so the first one speaks for the whole
-// draft.
+// working copy.
 func (a *Attempt) MustCheckCode() bool {
 	if a.Namespace == nil || !a.Assign.GetStep().GetFallsBack() || a.Work.GetIsMessage() {
 		return false
 	}
-	d := a.Namespace.draft
+	d := a.Namespace.workingCopy
 	return !a.InStoreInterval() || d == nil || !d.hasRun
 }
 
@@ -101,10 +103,10 @@ func (a *Attempt) isUndraftable(ending api.Ending) bool {
 // StatefulProcess returns the only process in which the attempt can run, or nil if the items are
 // complete.
 func (a *Attempt) StatefulProcess() Process {
-	if !a.InStoreInterval() || a.Namespace.draft == nil {
+	if !a.InStoreInterval() || a.Namespace.workingCopy == nil {
 		return nil
 	}
-	return a.Namespace.draft.statefulProcess
+	return a.Namespace.workingCopy.statefulProcess
 }
 
 // MayKeep reports whether the process of the attempt can keep its changes without encoding them.
@@ -112,46 +114,47 @@ func (a *Attempt) MayKeep() bool {
 	if !a.InStoreInterval() || a.stores {
 		return false
 	}
-	return a.Namespace.draft == nil || !a.Namespace.draft.encodes
+	return a.Namespace.workingCopy == nil || !a.Namespace.workingCopy.encodes
 }
 
 // IsKeptBy reports whether a later task can still need the changes that a process keeps.
 func (ns *CachedNamespace) IsKeptBy(p Process) bool {
-	return ns.hasOpenDraft() && ns.draft.statefulProcess == p
+	return ns.hasOpenWorkingCopy() && ns.workingCopy.statefulProcess == p
 }
 
-// hasOpenDraft reports whether the store interval of a loop would be lost with the namespace.
-func (ns *CachedNamespace) hasOpenDraft() bool {
-	d := ns.draft
+// hasOpenWorkingCopy reports whether the store interval of a loop would be lost with the namespace.
+func (ns *CachedNamespace) hasOpenWorkingCopy() bool {
+	d := ns.workingCopy
 	return d != nil && !d.stored && d.lost == ""
 }
 
-// hasUnreportedRounds is like hasOpenDraft, and includes a failure on the fast path that no task
-// has reported yet.
+// hasUnreportedRounds is like hasOpenWorkingCopy, and includes a failure on the fast path that no
+// task has reported yet.
 func (ns *CachedNamespace) hasUnreportedRounds() bool {
-	return ns.hasOpenDraft() || ns.fastPathLeader != nil
+	return ns.hasOpenWorkingCopy() || ns.fastPathLeader != nil
 }
 
-// loseDraft records why the draft of a namespace cannot continue, if there is a draft.
-func (ns *CachedNamespace) loseDraft(cause string) {
-	if d := ns.draft; d != nil && d.lost == "" {
+// loseWorkingCopy records why the working copy of a namespace cannot continue, if there is a
+// working copy.
+func (ns *CachedNamespace) loseWorkingCopy(cause string) {
+	if d := ns.workingCopy; d != nil && d.lost == "" {
 		d.lost, d.statefulProcess, d.stored = cause, nil, false
 	}
 }
 
-// leaveDraft handles the arrival of an attempt at a namespace with a draft. It reports whether the
-// namespace is still in memory.
+// leaveWorkingCopy handles the arrival of an attempt at a namespace with a working copy. It reports
+// whether the namespace is still in memory.
 //
 // The leader gives all members new epochs when it drops a store interval. So a later task in the
 // same epoch proves that a store is committed. In any other epoch, the version of the copy may
 // stand for other content, and not even a delta can build on it.
-func (t *Tracker) leaveDraft(ns *CachedNamespace, a *Attempt) bool {
+func (t *Tracker) leaveWorkingCopy(ns *CachedNamespace, a *Attempt) bool {
 	sameEpoch := ns.Epoch == a.Assign.Epoch
 	switch {
-	case sameEpoch && (a.storeInterval == ns.draft.storeInterval || ns.inUse()):
-		return true // admit checks the draft when the attempt has its turn
-	case sameEpoch && ns.draft.stored:
-		ns.draft = nil
+	case sameEpoch && (a.storeInterval == ns.workingCopy.storeInterval || ns.inUse()):
+		return true // admit checks the working copy when the attempt has its turn
+	case sameEpoch && ns.workingCopy.stored:
+		ns.workingCopy = nil
 		return true
 	}
 	t.discardAttempts(ns)
@@ -159,17 +162,17 @@ func (t *Tracker) leaveDraft(ns *CachedNamespace, a *Attempt) bool {
 	return false
 }
 
-// admit compares the attempt whose turn it is with the draft of its namespace, and reports whether
-// an executor must run it. Otherwise the attempt has ended, has gone back to the leader, or waits for
-// other stores.
+// admit compares the attempt whose turn it is with the working copy of its namespace, and reports
+// whether an executor must run it. Otherwise the attempt has ended, has gone back to the leader, or
+// waits for other stores.
 func (t *Tracker) admit(a *Attempt) bool {
 	ns := a.Namespace
-	if d := ns.draft; d != nil && d.storeInterval != a.storeInterval {
+	if d := ns.workingCopy; d != nil && d.storeInterval != a.storeInterval {
 		if !d.stored {
 			t.forget(ns)
 			return false
 		}
-		ns.draft = nil
+		ns.workingCopy = nil
 	}
 	t.recordInStoreIntervals(a)
 	if !a.InStoreInterval() {
@@ -197,36 +200,37 @@ func (t *Tracker) admit(a *Attempt) bool {
 	return false
 }
 
-// whyLost returns the reason why the worker lacks the draft that an attempt names, or "".
+// whyLost returns the reason why the worker lacks the working copy that an attempt names, or "".
 func (t *Tracker) whyLost(a *Attempt) string {
-	switch d := a.Namespace.draft; {
-	case a.storeInterval == t.drafts.lostStoreInterval:
-		return t.drafts.lostBecause
-	case d == nil && a.draft == 0:
+	switch d := a.Namespace.workingCopy; {
+	case a.storeInterval == t.workingCopies.lostStoreInterval:
+		return t.workingCopies.lostBecause
+	case d == nil && a.workingCopy == 0:
 		return ""
 	case d == nil:
 		return "the worker lacks the rounds since the last store"
 	case d.lost != "":
 		return d.lost
-	case d.stored || d.tasks != a.draft:
-		return fmt.Sprintf("the worker has run %d tasks since the last store, and the farm has counted %d", d.tasks, a.draft)
+	case d.stored || d.tasks != a.workingCopy:
+		return fmt.Sprintf("the worker has run %d tasks since the last store, and the farm has counted %d", d.tasks, a.workingCopy)
 	}
 	return ""
 }
 
-// finishInDraft is the part of Finish for an attempt in a store interval. It moves the changes from
-// the report into the draft, or from the draft into the report of a store.
-func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
+// finishInWorkingCopy is the part of Finish for an attempt in a store interval. It moves the
+// changes from the report into the working copy, or from the working copy into the report of a
+// store.
+func (t *Tracker) finishInWorkingCopy(a *Attempt, r *Report) {
 	ns, process := a.Namespace, a.StatefulProcess()
 	switch {
 	case a.State != Running:
 		if process != nil {
-			ns.loseDraft("an attempt was interrupted in the process with the rounds since the last store")
+			ns.loseWorkingCopy("an attempt was interrupted in the process with the rounds since the last store")
 		}
 		return
-	case a.spoilsDraft(r):
-		ns.loseDraft("an earlier task of the namespace has not succeeded")
-		r.Stretch, r.Draft = a.storeInterval, a.draft
+	case a.spoilsWorkingCopy(r):
+		ns.loseWorkingCopy("an earlier task of the namespace has not succeeded")
+		r.Stretch, r.Draft = a.storeInterval, a.workingCopy
 		return
 	}
 	cause := t.whyLost(a)
@@ -234,15 +238,15 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 		cause = "the task has not run in the process with the rounds since the last store"
 	}
 	if cause != "" {
-		ns.loseDraft(cause)
+		ns.loseWorkingCopy(cause)
 		r.release()
 		*r = Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: r.Epoch, Base: r.Base, Ending: api.Ending_DRAFT_LOST, Cause: cause}}
 		return
 	}
-	if ns.draft == nil {
-		ns.draft = &draft{storeInterval: a.storeInterval, changed: map[string]bool{}}
+	if ns.workingCopy == nil {
+		ns.workingCopy = &workingCopy{storeInterval: a.storeInterval, changed: map[string]bool{}}
 	}
-	d := ns.draft
+	d := ns.workingCopy
 	r.Stretch, r.Draft = d.storeInterval, d.tasks
 	if !a.OnFastPath {
 		d.tasks++
@@ -256,9 +260,9 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	} else if !a.stores {
 		ns.memory = statefulProcessMemory{}
 	}
-	t.addToDraft(ns, r.takeChanges())
+	t.addToWorkingCopy(ns, r.takeChanges())
 	if removes {
-		t.addToDraft(ns, ItemDelta{Delete: slices.Collect(maps.Keys(ns.Items))})
+		t.addToWorkingCopy(ns, ItemDelta{Delete: slices.Collect(maps.Keys(ns.Items))})
 		clear(d.changed) // the farm removes the committed items before it applies the store
 	}
 	if a.stores {
@@ -266,19 +270,20 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	}
 }
 
-// spoilsDraft reports whether the report of an attempt in a store interval ends its draft.
-func (a *Attempt) spoilsDraft(r *Report) bool {
+// spoilsWorkingCopy reports whether the report of an attempt in a store interval ends its working
+// copy.
+func (a *Attempt) spoilsWorkingCopy(r *Report) bool {
 	return r.Ending != api.Ending_SUCCESS || (r.Removes && !a.mayRemove)
 }
 
-// Encoded adds the changes that the process of a running attempt has encoded to the draft. The
-// attempt has run no code. It waits again, and can then run in any process. See
+// Encoded adds the changes that the process of a running attempt has encoded to the working copy.
+// The attempt has run no code. It waits again, and can then run in any process. See
 // ItemDelta.SplitLarge.
 func (t *Tracker) Encoded(a *Attempt, process Process, changes ItemDelta, now time.Time) {
-	if d := a.Namespace.draft; d != nil && d.statefulProcess == process {
+	if d := a.Namespace.workingCopy; d != nil && d.statefulProcess == process {
 		d.statefulProcess, d.encodes, d.storing = nil, true, a.stores
 		a.Namespace.memory.encoded = a.Namespace.memory.held
-		t.addToDraft(a.Namespace, changes)
+		t.addToWorkingCopy(a.Namespace, changes)
 	}
 	t.Unstart(a, now)
 	if a.stopped { // the request came too late for the execution
@@ -286,34 +291,34 @@ func (t *Tracker) Encoded(a *Attempt, process Process, changes ItemDelta, now ti
 	}
 }
 
-func (t *Tracker) addToDraft(ns *CachedNamespace, changes ItemDelta) {
+func (t *Tracker) addToWorkingCopy(ns *CachedNamespace, changes ItemDelta) {
 	if len(changes.Put)+len(changes.Delete) == 0 {
 		return
 	}
 	for _, key := range slices.AppendSeq(slices.Clone(changes.Delete), maps.Keys(changes.Put)) {
-		if _, known := ns.draft.changed[key]; !known {
-			_, ns.draft.changed[key] = ns.Items[key]
+		if _, known := ns.workingCopy.changed[key]; !known {
+			_, ns.workingCopy.changed[key] = ns.Items[key]
 		}
 	}
 	ns.apply(changes)
 	t.contentChanged(ns)
 }
 
-// store puts all changes of a draft into a report.
+// store puts all changes of a working copy into a report.
 func (t *Tracker) store(ns *CachedNamespace, r *Report) {
 	all := ItemDelta{Put: map[string][]byte{}}
-	for _, key := range slices.Sorted(maps.Keys(ns.draft.changed)) {
+	for _, key := range slices.Sorted(maps.Keys(ns.workingCopy.changed)) {
 		item, exists := ns.Items[key]
 		switch large := ns.Large[key]; {
 		case large != nil:
 			all.PutLarge(key, large)
 		case exists:
 			all.Put[key] = item
-		case ns.draft.changed[key]:
+		case ns.workingCopy.changed[key]:
 			all.Delete = append(all.Delete, key)
 		}
 	}
-	ns.draft.stored, ns.draft.changed = true, nil
+	ns.workingCopy.stored, ns.workingCopy.changed = true, nil
 	if len(all.Put)+len(all.Delete) == 0 {
 		return
 	}
@@ -323,7 +328,7 @@ func (t *Tracker) store(ns *CachedNamespace, r *Report) {
 		return
 	}
 	r.SetChanges(all, ns.SmallBytes)
-	// A patch inherits chunks from its base, which may have existed only in the draft.
+	// A patch inherits chunks from its base, which may have existed only in the working copy.
 	r.Chunks, r.inherited = append(r.Chunks, r.inherited...), nil
 }
 
@@ -337,9 +342,9 @@ func (r *Report) takeChanges() ItemDelta {
 	return changes
 }
 
-// voidInDraft is undoReported for an attempt in a store interval. Its changes stay, see the top of
-// the file.
-func (t *Tracker) voidInDraft(a *Attempt) {
+// voidInWorkingCopy is undoReported for an attempt in a store interval. Its changes stay, see the
+// top of the file.
+func (t *Tracker) voidInWorkingCopy(a *Attempt) {
 	ns := a.Namespace
 	ns.unsettled = slices.DeleteFunc(ns.unsettled, func(b *Attempt) bool { return a == b })
 	if ns.blockedBy == a {

@@ -10,21 +10,22 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// Each rule of draft.go has a test here. The model in draft_model_test.go checks only that no wrong
-// state is committed, and a worker that loses each draft would pass it.
+// Each rule of workingcopy.go has a test here. The model in workingcopy_model_test.go checks only
+// that no wrong state is committed, and a worker that loses each working copy would pass it.
 
 // setTo returns the change of the variable a.
 func setTo(value string) ItemDelta { return ItemDelta{Put: map[string][]byte{"v/a": []byte(value)}} }
 
-// newDraft returns a test whose first task has changed the variable a from "committed" to "drafted".
-func newDraft() *storeIntervalTest {
+// newWorkingCopy returns a test whose first task has changed the variable a from "committed" to
+// "drafted".
+func newWorkingCopy() *storeIntervalTest {
 	s := newStoreIntervalTest(item("v/a", "committed"))
 	s.run(setTo("drafted"))
 	return s
 }
 
-// newKeptDraft returns a test whose first task has left its changes in the process "keeper".
-func newKeptDraft() *storeIntervalTest {
+// newKeptWorkingCopy returns a test whose first task has left its changes in the process "keeper".
+func newKeptWorkingCopy() *storeIntervalTest {
 	s := newStoreIntervalTest(item("v/a", "committed"))
 	s.runKept("keeper")
 	return s
@@ -91,7 +92,7 @@ func TestNoCodeRunsIfTheCountsDiffer(t *testing.T) {
 		1: "has run 2 tasks since the last store, and the farm has counted 1",
 		3: "has run 2 tasks since the last store, and the farm has counted 3",
 	} {
-		s := newDraft()
+		s := newWorkingCopy()
 		s.run(setTo("drafted twice"))
 		s.tasks = counted
 		s.assign(false)
@@ -99,27 +100,27 @@ func TestNoCodeRunsIfTheCountsDiffer(t *testing.T) {
 	}
 }
 
-func TestNoCodeRunsWithoutTheDraft(t *testing.T) {
+func TestNoCodeRunsWithoutTheWorkingCopy(t *testing.T) {
 	s := newStoreIntervalTest(item("v/a", "committed"))
 	s.tasks = 1
 	s.assign(false)
 	s.wantLoss(t, "lacks the rounds")
 }
 
-func TestNoTaskContinuesAStoredDraft(t *testing.T) {
-	s := newDraft()
+func TestNoTaskContinuesAStoredWorkingCopy(t *testing.T) {
+	s := newWorkingCopy()
 	s.settle(s.reportStore(), 3)
 	s.assign(false)
 	s.wantLoss(t, "since the last store")
 }
 
-func TestTaskThatDoesNotSucceedSpoilsTheDraft(t *testing.T) {
+func TestTaskThatDoesNotSucceedSpoilsTheWorkingCopy(t *testing.T) {
 	for name, spoil := range map[string]func(*Report){
 		"a failure": func(r *Report) { r.Ending = api.Ending_PERMANENT },
 		"a removal": func(r *Report) { r.Removes = true },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newDraft()
+			s := newWorkingCopy()
 			a := s.start()
 			r := successOf(a)
 			spoil(&r)
@@ -127,7 +128,7 @@ func TestTaskThatDoesNotSucceedSpoilsTheDraft(t *testing.T) {
 			if c := s.out.last; c.Stretch != 7 || c.Draft != 1 {
 				t.Errorf("the report does not name its draft: %v", c)
 			}
-			a.Namespace.loseDraft("a later cause")
+			a.Namespace.loseWorkingCopy("a later cause")
 			s.assign(false)
 			s.void(a) // the next task has waited for the answer to a removal
 			s.wantLoss(t, "has not succeeded")
@@ -136,8 +137,8 @@ func TestTaskThatDoesNotSucceedSpoilsTheDraft(t *testing.T) {
 }
 
 // A new leader voids a report that its predecessor has accepted, and sends the committed items again.
-func TestDraftSurvivesANewLeader(t *testing.T) {
-	s := newDraft()
+func TestWorkingCopySurvivesANewLeader(t *testing.T) {
+	s := newWorkingCopy()
 	a := s.start()
 	s.succeed(a, setTo("drafted twice"))
 	s.void(a)
@@ -150,7 +151,7 @@ func TestDraftSurvivesANewLeader(t *testing.T) {
 }
 
 func TestVoidedReportHoldsBackNoLaterOne(t *testing.T) {
-	s := newDraft()
+	s := newWorkingCopy()
 	first := s.start()
 	r := successOf(first)
 	r.Chunks = []chunk.Chunk{{Bytes: []byte("of a large result")}}
@@ -167,7 +168,7 @@ func TestVoidedReportHoldsBackNoLaterOne(t *testing.T) {
 }
 
 // The store interval has begun on a change that the leader then refuses.
-func TestDraftIsLostWithAnUndoneTaskBeforeIt(t *testing.T) {
+func TestWorkingCopyIsLostWithAnUndoneTaskBeforeIt(t *testing.T) {
 	s := newStoreIntervalTest()
 	s.assignOrdinary(1, &api.Load{Version: 1})
 	ordinary := s.Next()
@@ -180,7 +181,7 @@ func TestDraftIsLostWithAnUndoneTaskBeforeIt(t *testing.T) {
 }
 
 func TestNextStoreIntervalCanBeginBeforeTheAnswerToAStore(t *testing.T) {
-	s := newDraft()
+	s := newWorkingCopy()
 	s.reportStore()
 	s.Handle(assign(&api.Assign{Task: "next", Namespace: "n", Epoch: 1, Step: &api.StepPlace{Stretch: 8}}), time.Time{})
 	s.wantRun(t, "drafted", 2)
@@ -189,7 +190,7 @@ func TestNextStoreIntervalCanBeginBeforeTheAnswerToAStore(t *testing.T) {
 func TestTaskAfterAStoreContinuesItsVersion(t *testing.T) {
 	for name, isAnswered := range map[string]bool{"after the answer": true, "before the answer": false} {
 		t.Run(name, func(t *testing.T) {
-			s := newDraft()
+			s := newWorkingCopy()
 			store := s.reportStore()
 			if isAnswered {
 				s.settle(store, 3)
@@ -211,14 +212,14 @@ func TestStoreWithoutChangesMakesNoVersion(t *testing.T) {
 // The leader has accepted this store, but has dropped it because another member has failed.
 // Version 2 now stands for other content.
 func TestDroppedStoreIsNoBaseForAnotherEpoch(t *testing.T) {
-	s := newDraft()
+	s := newWorkingCopy()
 	s.settle(s.reportStore(), 3)
 	s.assignOrdinary(2, &api.Load{Since: 2, Version: 3, Items: []*api.Item{item("v/b", "other")}})
 	s.wantReturn(t)
 }
 
 func TestNewEpochStartsFromTheCommittedItems(t *testing.T) {
-	s := newDraft()
+	s := newWorkingCopy()
 	s.run(setTo("of a size")) // as long as "committed"
 	bytes := s.MemoryBytes
 	s.assign(false) // it still waits when the store interval is dropped
@@ -229,14 +230,14 @@ func TestNewEpochStartsFromTheCommittedItems(t *testing.T) {
 	}
 }
 
-func TestOrdinaryTaskNeverRunsOnAnOpenDraft(t *testing.T) {
+func TestOrdinaryTaskNeverRunsOnAnOpenWorkingCopy(t *testing.T) {
 	t.Run("the namespace is idle", func(t *testing.T) {
-		s := newDraft()
+		s := newWorkingCopy()
 		s.assignOrdinary(1, nil)
 		s.wantReturn(t)
 	})
 	t.Run("a task of the stretch runs", func(t *testing.T) {
-		s := newDraft()
+		s := newWorkingCopy()
 		a := s.start()
 		s.assignOrdinary(1, nil)
 		s.succeed(a, setTo("drafted twice"))
@@ -245,7 +246,7 @@ func TestOrdinaryTaskNeverRunsOnAnOpenDraft(t *testing.T) {
 }
 
 func TestTaskRunsOnlyInTheStatefulProcess(t *testing.T) {
-	s := newKeptDraft()
+	s := newKeptWorkingCopy()
 	s.runKept("keeper")
 	if c := s.out.last; c.Ending != api.Ending_SUCCESS || c.Draft != 1 {
 		t.Fatalf("in the keeper, the report is %v", c)
@@ -264,7 +265,7 @@ func TestTaskRunsOnlyInTheStatefulProcess(t *testing.T) {
 }
 
 func TestStatefulProcessEncodesItsChangesForTheStore(t *testing.T) {
-	s := newKeptDraft()
+	s := newKeptWorkingCopy()
 	s.assign(true)
 	a := s.wantRun(t, "committed", 1)
 	if !a.Stores() || a.StatefulProcess() != "keeper" || a.MayKeep() {
@@ -279,15 +280,15 @@ func TestStatefulProcessEncodesItsChangesForTheStore(t *testing.T) {
 }
 
 func TestNoProcessKeepsChangesAfterAnEarlyEncoding(t *testing.T) {
-	s := newKeptDraft()
+	s := newKeptWorkingCopy()
 	s.Encoded(s.start(), "keeper", setTo("kept"), time.Time{})
 	if a := s.wantRun(t, "kept", 1); a.StatefulProcess() != nil || a.MayKeep() {
 		t.Errorf("the attempt has the keeper %v, and may keep changes: %t", a.StatefulProcess(), a.MayKeep())
 	}
 }
 
-func TestChangesOfAnotherProcessDoNotEnterTheDraft(t *testing.T) {
-	s := newKeptDraft()
+func TestChangesOfAnotherProcessDoNotEnterTheWorkingCopy(t *testing.T) {
+	s := newKeptWorkingCopy()
 	s.Encoded(s.start(), "another process", setTo("foreign"), time.Time{})
 	if a := s.wantRun(t, "committed", 1); a.StatefulProcess() != "keeper" {
 		t.Errorf("the attempt has the keeper %v", a.StatefulProcess())
@@ -295,7 +296,7 @@ func TestChangesOfAnotherProcessDoNotEnterTheDraft(t *testing.T) {
 }
 
 func TestAttemptThatIsStoppedDuringAnEncodingGoesBack(t *testing.T) {
-	s := newKeptDraft()
+	s := newKeptWorkingCopy()
 	a := s.start()
 	s.stop(a)
 	s.out.outbox = nil
@@ -303,26 +304,26 @@ func TestAttemptThatIsStoppedDuringAnEncodingGoesBack(t *testing.T) {
 	s.out.expect(t, "return t1.1")
 }
 
-// An executor ends the processes that keep no draft.
-func TestStatefulProcessIsNeededOnlyWhileItsDraftIsOpen(t *testing.T) {
-	s := newKeptDraft()
+// An executor ends the processes that keep no working copy.
+func TestStatefulProcessIsNeededOnlyWhileItsWorkingCopyIsOpen(t *testing.T) {
+	s := newKeptWorkingCopy()
 	ns := s.namespaces["n"]
 	if !ns.IsKeptBy("keeper") || ns.IsKeptBy("another process") {
-		t.Errorf("the draft is %+v", ns.draft)
+		t.Errorf("the draft is %+v", ns.workingCopy)
 	}
-	ns.loseDraft("killed")
+	ns.loseWorkingCopy("killed")
 	if ns.IsKeptBy("keeper") {
 		t.Error("a lost draft needs its keeper")
 	}
 }
 
-func TestEndedDraftIsEvictedLikeAnyNamespace(t *testing.T) {
+func TestEndedWorkingCopyIsEvictedLikeAnyNamespace(t *testing.T) {
 	for name, end := range map[string]func(*storeIntervalTest){
 		"stored": func(s *storeIntervalTest) { s.settle(s.reportStore(), 3) },
 		"lost":   func(s *storeIntervalTest) { s.loseStoreInterval(7, "too large") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newDraft()
+			s := newWorkingCopy()
 			end(s)
 			s.Handle(assign(&api.Assign{Task: "x", Namespace: "other", Load: &api.Load{Version: 1}}), time.Time{})
 			s.ReturnWaiting(time.Time{})
@@ -333,8 +334,8 @@ func TestEndedDraftIsEvictedLikeAnyNamespace(t *testing.T) {
 	}
 }
 
-func TestDraftCountsAsMemory(t *testing.T) {
-	s := newDraft()
+func TestWorkingCopyCountsAsMemory(t *testing.T) {
+	s := newWorkingCopy()
 	before := s.MemoryBytes
 	s.run(setTo("drafted" + strings.Repeat("x", 1000)))
 	if got := s.MemoryBytes - before; got != 1000 {
@@ -344,7 +345,7 @@ func TestDraftCountsAsMemory(t *testing.T) {
 
 func TestStoreWithoutChunksHasWholeValues(t *testing.T) {
 	value := strings.Repeat("x", 1<<20)
-	s := newDraft()
+	s := newWorkingCopy()
 	s.NoChunks = true
 	a := s.start()
 	r := successOf(a)
@@ -356,7 +357,7 @@ func TestStoreWithoutChunksHasWholeValues(t *testing.T) {
 	}
 }
 
-func TestReadBorrowsNoFieldsOfADraft(t *testing.T) {
+func TestReadBorrowsNoFieldsOfAWorkingCopy(t *testing.T) {
 	load := firstVersion(kinds.TinyObjectBytes)
 	s := newStoreIntervalTest(load.Items...)
 	s.run(ItemDelta{Put: map[string][]byte{"v/n": []byte("2")}})

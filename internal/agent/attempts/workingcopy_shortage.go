@@ -6,8 +6,9 @@ import (
 	"farm/internal/api"
 )
 
-// If the drafts on a worker exceed a limit of draftmemory.go, its reports name that shortage. The loop
-// then stores after the present round, so it loses nothing, and goes on with ordinary rounds.
+// If the working copies on a worker exceed a limit of workingcopy_memory.go, its reports name that
+// shortage. The loop then stores after the present round, so it loses nothing, and goes on with
+// ordinary rounds.
 //
 // An ordinary round shows whether the next store interval would fit. Its namespaces can leave the
 // cache at once, so the tracker adds up their sizes as they pass.
@@ -41,16 +42,16 @@ func (s *roundSize) add(round uint64, ns *CachedNamespace) int64 {
 // changes.
 func (t *Tracker) nameShortage(a *Attempt, place *api.StepPlace) {
 	switch c, ns := a.report.Complete, a.Namespace; {
-	case c.Ending == api.Ending_DRAFT_LOST && a.InStoreInterval() && a.storeInterval == t.drafts.lostStoreInterval:
-		c.Shortage = t.drafts.lostBecause
+	case c.Ending == api.Ending_DRAFT_LOST && a.InStoreInterval() && a.storeInterval == t.workingCopies.lostStoreInterval:
+		c.Shortage = t.workingCopies.lostBecause
 	case c.Ending != api.Ending_SUCCESS:
 	case a.stores:
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
 	case a.InStoreInterval():
-		c.Shortage = t.shortageOf(t.drafts.open)
+		c.Shortage = t.shortageOf(t.workingCopies.open)
 	default:
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
-		c.Shortage = t.shortageWith(t.drafts.open+t.measureRound(ns, place), max(t.drafts.mostChanging, ns.changedBytes))
+		c.Shortage = t.shortageWith(t.workingCopies.open+t.measureRound(ns, place), max(t.workingCopies.mostChanging, ns.changedBytes))
 	}
 }
 
@@ -72,7 +73,7 @@ func (t *Tracker) measureRound(ns *CachedNamespace, place *api.StepPlace) int64 
 // shortageOf explains why store intervals with so many bytes of variables do not fit, or returns
 // "".
 func (t *Tracker) shortageOf(bytes int64) string {
-	return t.shortageWith(bytes, t.drafts.mostChanging)
+	return t.shortageWith(bytes, t.workingCopies.mostChanging)
 }
 
 // shortageWith is shortageOf for a given size of the largest store.
@@ -81,11 +82,11 @@ func (t *Tracker) shortageWith(bytes, changing int64) string {
 	switch {
 	case t.Limits.Offered > 0 && bytes > t.variableLimit():
 		return t.lackOfOffer(bytes)
-	case maxPinned > 0 && t.drafts.pinned > maxPinned:
+	case maxPinned > 0 && t.workingCopies.pinned > maxPinned:
 		return t.lackOfOwnMemory()
 	case t.Limits.IsStated && t.peakOf(bytes, changing) > t.Limits.Plan():
 		return t.lackForStore(bytes, changing)
-	case t.Awaited > 0 && t.drafts.open > 0:
+	case t.Awaited > 0 && t.workingCopies.open > 0:
 		return fmt.Sprintf("another namespace waits for %d MiB of its --memory of %d MiB", t.Awaited>>20, t.Limits.Offered>>20)
 	}
 	return ""

@@ -13,20 +13,20 @@ import (
 )
 
 // In a store interval of a loop, a process can skip the search for changes after a call. It is then
-// the process of its namespace's draft: its fields differ from receiver.held, although it would
-// pass findLacking. So process.keeps hides it from every search of the pool. Only an attempt for
-// which the tracker names this very process can take it, and that attempt can take no other
+// the process of its namespace's working copy: its fields differ from receiver.held, although it
+// would pass findLacking. So process.keeps hides it from every search of the pool. Only an attempt
+// for which the tracker names this very process can take it, and that attempt can take no other
 // process.
 //
 // If the attempt stores, or needs another process, the stateful process encodes its fields instead
 // of running it. The process is then an ordinary one again, and the attempt starts once more.
 //
-// Each process that has run a call in a draft ends when that draft is dropped, even if it has encoded
-// its changes. Loading the stored fields would not take back its package-level variables: an index of
-// a field would still have the entries of the dropped rounds.
+// Each process that has run a call in a working copy ends when that working copy is dropped, even
+// if it has encoded its changes. Loading the stored fields would not take back its package-level
+// variables: an index of a field would still have the entries of the dropped rounds.
 
-// draftCall is the part of a methodCall that concerns the draft.
-type draftCall struct {
+// workingCopyCall is the part of a methodCall that concerns the working copy.
+type workingCopyCall struct {
 	hasStatefulProcess bool // the items lack changes, so no other process may run the call
 	mayKeep            bool
 	collects           bool // see attempts.Tracker.MustCollect
@@ -34,8 +34,8 @@ type draftCall struct {
 	kept               bool // the method has succeeded, and the process has not encoded its changes
 }
 
-// takeStatefulProcess removes the process of the attempt's draft from the pool. It returns nil if
-// that process has ended. The caller must hold the lock.
+// takeStatefulProcess removes the process of the attempt's working copy from the pool. It returns
+// nil if that process has ended. The caller must hold the lock.
 func (x *execution) takeStatefulProcess() *process {
 	m := x.method
 	m.hasStatefulProcess = true
@@ -52,7 +52,7 @@ func (x *execution) takeStatefulProcess() *process {
 
 // planKeeping decides whether the process of a call keeps its changes. The caller must hold the lock.
 func (x *execution) planKeeping() {
-	if x.process == nil { // the process of a dropped draft must not use memory beside its successor
+	if x.process == nil { // the process of a dropped working copy must not use memory beside its successor
 		x.dropIdle((*process).isAbandoned)
 	}
 	isPermitted := !x.method.encodes && x.attempt.MayKeep()
@@ -65,7 +65,7 @@ func (x *execution) planKeeping() {
 // memory. The caller must hold the lock.
 func (x *execution) hasPlaceForStatefulProcess() bool {
 	places := x.receivers
-	if x.attempt.Namespace.IsLargeDraft() || x.Agent.HasRoomForStatefulProcess() {
+	if x.attempt.Namespace.IsLargeWorkingCopy() || x.Agent.HasRoomForStatefulProcess() {
 		places += x.contexts.places
 	}
 	for _, other := range x.idle {
@@ -76,34 +76,35 @@ func (x *execution) hasPlaceForStatefulProcess() bool {
 	return places > 0 && x.identity.deployment == ""
 }
 
-// servesStoreIntervals reports whether a waiting process keeps a draft, or will keep the next one
-// of its namespace. Only the tracker ends such a process for its memory. The caller must hold the
-// lock.
+// servesStoreIntervals reports whether a waiting process keeps a working copy, or will keep the
+// next one of its namespace. Only the tracker ends such a process for its memory. The caller must
+// hold the lock.
 func (p *process) servesStoreIntervals() bool {
-	return p.keeps || (p.receiver != nil && p.receiver.namespace.AwaitsDraft())
+	return p.keeps || (p.receiver != nil && p.receiver.namespace.AwaitsWorkingCopy())
 }
 
 // isAbandoned reports whether a waiting process has run rounds that are dropped, or keeps changes
 // that no task will ask for. The caller must hold the lock.
 func (p *process) isAbandoned() bool {
-	return p.draft.IsDropped() || (p.keeps && !p.receiver.namespace.IsKeptBy(p))
+	return p.workingCopy.IsDropped() || (p.keeps && !p.receiver.namespace.IsKeptBy(p))
 }
 
-// joinDraft ties a process to the draft of its ended attempt. It reports whether the process can stay,
-// which it cannot if the draft lacks its call. applied is as in keepProcess. The caller must hold the lock.
-func (x *execution) joinDraft(p *process, applied bool) bool {
+// joinWorkingCopy ties a process to the working copy of its ended attempt. It reports whether the
+// process can stay, which it cannot if the working copy lacks its call. applied is as in
+// keepProcess. The caller must hold the lock.
+func (x *execution) joinWorkingCopy(p *process, applied bool) bool {
 	if !x.attempt.InStoreInterval() {
 		return true
 	}
-	p.draft = x.attempt.Namespace.Draft()
-	return applied && x.method.succeeded && !p.draft.IsDropped()
+	p.workingCopy = x.attempt.Namespace.WorkingCopy()
+	return applied && x.method.succeeded && !p.workingCopy.IsDropped()
 }
 
-// planDraft sets the fields of a request that let the process keep or encode its changes.
-func (c *exchange) planDraft() error {
+// planWorkingCopy sets the fields of a request that let the process keep or encode its changes.
+func (c *exchange) planWorkingCopy() error {
 	m, request := c.method, c.request.Method
-	if m.hasStatefulProcess && !request.Current { // loading would overwrite a part of the draft
-		return &refusal{err: runner.DraftLost(runner.StatefulProcessEnded)}
+	if m.hasStatefulProcess && !request.Current { // loading would overwrite a part of the working copy
+		return &refusal{err: runner.WorkingCopyLost(runner.StatefulProcessEnded)}
 	}
 	m.kept = false
 	request.Encode = m.encodes
@@ -125,9 +126,9 @@ func (c *exchange) checkKeeping() error {
 	return nil
 }
 
-// encodeDraft lets the stateful process encode its changes, and gives them to the tracker. It ends
-// the attempt unless it returns an error.
-func (x *execution) encodeDraft() error {
+// encodeWorkingCopy lets the stateful process encode its changes, and gives them to the tracker. It
+// ends the attempt unless it returns an error.
+func (x *execution) encodeWorkingCopy() error {
 	p, m := x.process, x.method
 	x.identity = p.identity
 	x.memory = x.memoryOf(p.identity)
@@ -136,15 +137,15 @@ func (x *execution) encodeDraft() error {
 	f, err := x.useProcess()
 	switch {
 	case errors.Is(err, errStale) || p.killed:
-		return runner.DraftLost(runner.StatefulProcessEnded)
+		return runner.WorkingCopyLost(runner.StatefulProcessEnded)
 	case headroom.IsRefusal(err):
 		return err
 	case err != nil:
-		return runner.DraftLost(runner.StatefulProcessFailed + err.Error())
+		return runner.WorkingCopyLost(runner.StatefulProcessFailed + err.Error())
 	case f != nil:
-		return runner.DraftLost(runner.StatefulProcessFailed + f.Text())
+		return runner.WorkingCopyLost(runner.StatefulProcessFailed + f.Text())
 	case !m.succeeded:
-		return runner.DraftLost(runner.StatefulProcessFailed + x.results.Failed[0].Message)
+		return runner.WorkingCopyLost(runner.StatefulProcessFailed + x.results.Failed[0].Message)
 	}
 	changes := m.changes(p.receiver)
 	changes.SplitLarge()
@@ -173,7 +174,7 @@ func (x *execution) asLoss(f *outcome.Failure, err error) error {
 	case x.process != nil && x.process.killed:
 		return cmp.Or(err, x.attempt.KilledInLoop(f))
 	case x.method.hasStatefulProcess && f.Kind == outcome.Memory:
-		return runner.DraftLost(runner.StatefulProcessOutgrown)
+		return runner.WorkingCopyLost(runner.StatefulProcessOutgrown)
 	}
 	return err
 }

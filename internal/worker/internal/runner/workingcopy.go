@@ -5,14 +5,15 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
-// draftLostError is the reason why the draft of a namespace cannot continue. Neither the task nor
-// the worker is to blame, so ReportError ends the attempt as DRAFT_LOST.
-type draftLostError string
+// workingCopyLostError is the reason why the working copy of a namespace cannot continue. Neither
+// the task nor the worker is to blame, so ReportError ends the attempt as DRAFT_LOST.
+type workingCopyLostError string
 
-func (e draftLostError) Error() string { return string(e) }
+func (e workingCopyLostError) Error() string { return string(e) }
 
-// DraftLost returns the error for an attempt in a store interval whose loop must repeat its rounds.
-func DraftLost(cause string) error { return draftLostError(cause) }
+// WorkingCopyLost returns the error for an attempt in a store interval whose loop must repeat its
+// rounds.
+func WorkingCopyLost(cause string) error { return workingCopyLostError(cause) }
 
 // Causes of a loss that all executors share.
 const (
@@ -28,15 +29,15 @@ const (
 func (r *Attempt) KilledInLoop(f *outcome.Failure) error {
 	switch {
 	case r.InStoreInterval():
-		return DraftLost("the process of the task was killed")
+		return WorkingCopyLost("the process of the task was killed")
 	case r.Assign.Step.GetMayRepeat():
 		return courseError{TaskError{f}, doubtful}
 	}
 	return nil
 }
 
-// Encoded is like Unstart, after the process of the attempt's draft has encoded its changes in
-// place of running the attempt. It also accepts an attempt that was discarded meanwhile.
+// Encoded is like Unstart, after the process of the attempt's working copy has encoded its changes
+// in place of running the attempt. It also accepts an attempt that was discarded meanwhile.
 func (r *Attempt) Encoded(process attempts.Process, changes attempts.ItemDelta) {
 	r.base.Budget.Release(r.Reserved) // the cache of namespaces counts the items from now on
 	r.Reserved = 0

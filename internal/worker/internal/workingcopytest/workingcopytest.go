@@ -1,9 +1,10 @@
-// Package drafttest leads a real worker through generated store intervals of a loop. It is only for
-// tests.
+// Package workingcopytest leads a real worker through generated store intervals of a loop. It is
+// only for tests.
 //
 // Each task appends a word that no other attempt has to a log in its namespace, and returns the log
-// that it has found. So a process that runs on a dropped draft, or on a part of one, is noticed at once.
-package drafttest
+// that it has found. So a process that runs on a dropped working copy, or on a part of one, is
+// noticed at once.
+package workingcopytest
 
 import (
 	"encoding/json"
@@ -41,14 +42,14 @@ type leader struct {
 	rnd    *rand.Rand
 	name   string
 
-	items                map[string][]byte
-	committed, drafted   string // logs
-	version, epoch       uint64
-	storeInterval, count uint64
-	serial               uint64
-	needsLoad            bool
-	mayLose              bool // a fault explains a loss in this store interval
-	losses, stores       int
+	items                  map[string][]byte
+	committed, uncommitted string // logs
+	version, epoch         uint64
+	storeInterval, count   uint64
+	serial                 uint64
+	needsLoad              bool
+	mayLose                bool // a fault explains a loss in this store interval
+	losses, stores         int
 }
 
 // Run generates so many events in a new namespace, and checks each report.
@@ -72,7 +73,7 @@ func (l *leader) step() {
 	case n == 0:
 		l.drop()
 	case n == 1:
-		l.runDrafted(Fails)
+		l.runOnWorkingCopy(Fails)
 	case n < 4:
 		l.worker.Kill()
 		l.mayLose = true
@@ -81,11 +82,11 @@ func (l *leader) step() {
 		l.answer(c, true)
 		l.mayLose = true
 	case n < 8:
-		l.runDrafted(Other)
+		l.runOnWorkingCopy(Other)
 	case n < 14:
 		l.store()
 	default:
-		l.runDrafted(Usual)
+		l.runOnWorkingCopy(Usual)
 	}
 }
 
@@ -96,7 +97,7 @@ func (l *leader) beginStoreInterval() {
 
 func (l *leader) drop() {
 	l.epoch++
-	l.storeInterval, l.drafted, l.needsLoad, l.mayLose = 0, l.committed, true, false
+	l.storeInterval, l.uncommitted, l.needsLoad, l.mayLose = 0, l.committed, true, false
 }
 
 func (l *leader) word() string { return fmt.Sprint(l.serial, " ") }
@@ -126,10 +127,10 @@ func (l *leader) answer(c *api.Complete, voids bool) {
 // accept checks the log on which a task has run.
 func (l *leader) accept(c *api.Complete) {
 	var seen string
-	if err := json.Unmarshal(c.GetOutcome().GetValue(), &seen); err != nil || seen != l.drafted {
-		l.Fatalf("%s has run on %q, want %q; its report is %v", c.Task, seen, l.drafted, c)
+	if err := json.Unmarshal(c.GetOutcome().GetValue(), &seen); err != nil || seen != l.uncommitted {
+		l.Fatalf("%s has run on %q, want %q; its report is %v", c.Task, seen, l.uncommitted, c)
 	}
-	l.drafted += l.word()
+	l.uncommitted += l.word()
 }
 
 func (l *leader) commit(c *api.Complete) {
@@ -142,7 +143,7 @@ func (l *leader) commit(c *api.Complete) {
 	if len(c.Put)+len(c.Delete) > 0 {
 		l.version++
 	}
-	l.committed = l.drafted
+	l.committed = l.uncommitted
 }
 
 func (l *leader) runOrdinary() {
@@ -159,14 +160,14 @@ func (l *leader) isLost(c *api.Complete) bool {
 		l.drop()
 		return true
 	}
-	namesDraft := c.Base == l.version && c.Stretch == l.storeInterval && c.Draft == l.count
-	if c.Ending == api.Ending_DRAFT_LOST || !namesDraft {
+	namesWorkingCopy := c.Base == l.version && c.Stretch == l.storeInterval && c.Draft == l.count
+	if c.Ending == api.Ending_DRAFT_LOST || !namesWorkingCopy {
 		l.Fatalf("the report is %v, want version %d, stretch %d and draft %d", c, l.version, l.storeInterval, l.count)
 	}
 	return false
 }
 
-func (l *leader) runDrafted(v Variant) {
+func (l *leader) runOnWorkingCopy(v Variant) {
 	c := l.run(v, &api.StepPlace{Stretch: l.storeInterval, Draft: l.count})
 	l.needsLoad = l.rnd.IntN(8) == 0 // a new leader voids a report that its predecessor has accepted
 	l.answer(c, l.needsLoad)

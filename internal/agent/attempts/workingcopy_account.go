@@ -22,7 +22,7 @@ func (ns *CachedNamespace) absentBytes() (bytes int64) {
 func (t *Tracker) Recount(ns *CachedNamespace) { t.updateMemory(ns) }
 
 // IsApart reports whether the worker's own process has memory apart from the offer, see AllowLoan.
-func (l *DraftLimits) IsApart() bool { return l.isApart }
+func (l *WorkingCopyLimits) IsApart() bool { return l.isApart }
 
 // TakenFromOffer returns the part of the offer that the namespaces in the worker's own process use.
 func (t *Tracker) TakenFromOffer() int64 {
@@ -37,13 +37,13 @@ func (t *Tracker) PinnedShare() int64 {
 	if t.Limits.isApart {
 		return t.Loan()
 	}
-	return t.drafts.pinned
+	return t.workingCopies.pinned
 }
 
 // Shed tries to free so many bytes that the processes of loops have too.
 func (t *Tracker) Shed(bytes int64) {
 	limit := t.LoadedBytes - bytes
-	for e := t.drafts.members.Back(); e != nil && t.LoadedBytes > limit; e = e.Prev() {
+	for e := t.workingCopies.members.Back(); e != nil && t.LoadedBytes > limit; e = e.Prev() {
 		t.shed(e.Value.(*CachedNamespace))
 	}
 }

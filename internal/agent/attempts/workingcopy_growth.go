@@ -22,9 +22,9 @@ type statefulProcessMemory struct {
 }
 
 // MustCollect reports whether the process of an attempt must collect its garbage after the task.
-// The first task of a draft always does, because growth counts from its measurement.
+// The first task of a working copy always does, because growth counts from its measurement.
 func (t *Tracker) MustCollect(a *Attempt) bool {
-	d := &t.drafts
+	d := &t.workingCopies
 	mayExceed := d.open+d.unmeasured > t.variableLimit() || t.peakOf(d.open, d.mostChanging)+2*d.unmeasured > t.Limits.Plan()
 	return a.StatefulProcess() == nil || (t.Limits.Offered > 0 && mayExceed)
 }
@@ -55,10 +55,10 @@ func (ns *CachedNamespace) splitHeld() (old, added int64) {
 	return old, held - old
 }
 
-// changingBytes estimates the variables that the store of an open draft will encode. New ones count half
-// as much again, because the worker holds them both in a patch and in chunks.
+// changingBytes estimates the variables that the store of an open working copy will encode. New
+// ones count half as much again, because the worker holds them both in a patch and in chunks.
 func (ns *CachedNamespace) changingBytes() int64 {
-	if !ns.hasOpenDraft() {
+	if !ns.hasOpenWorkingCopy() {
 		return 0
 	}
 	_, added := ns.splitHeld()

@@ -13,19 +13,20 @@ import (
 )
 
 // A run usually ends by encoding the variables that it could reach. RunKeeping leaves them in the
-// engine instead, as a draft. Several such runs are like one long cell, which ends with EncodeDraft.
+// engine instead, as a working copy. Several such runs are like one long cell, which ends with
+// EncodeWorkingCopy.
 //
-// Each variable of the draft still points to its old item, so that no later run decodes it again.
-// Whatever breaks that link, or closes the instance, destroys the draft. Such code need not know about
-// drafts, because isIntact detects the damage before each use.
+// Each variable of the working copy still points to its old item, so that no later run decodes it
+// again. Whatever breaks that link, or closes the instance, destroys the working copy. Such code
+// need not know about working copies, because isIntact detects the damage before each use.
 
-// ErrDraft is the error of a run that needs EncodeDraft first. No code has run.
-var ErrDraft = errors.New("namespace/live: the run needs the draft encoded")
+// ErrWorkingCopy is the error of a run that needs EncodeWorkingCopy first. No code has run.
+var ErrWorkingCopy = errors.New("namespace/live: the run needs the draft encoded")
 
-var errDraftDestroyed = errors.New("namespace/live: the draft is destroyed")
+var errWorkingCopyDestroyed = errors.New("namespace/live: the draft is destroyed")
 
-// draft has the variables whose values in an instance can differ from their items.
-type draft struct {
+// workingCopy has the variables whose values in an instance can differ from their items.
+type workingCopy struct {
 	inst    *instance
 	touched map[string]cell.Var
 	spoilt  bool // a run has failed in it
@@ -40,32 +41,33 @@ func (l *Loaded) RunKeeping(ctx context.Context, r ns.Run) (ns.RunResult, error)
 	return l.Run(ctx, r)
 }
 
-// HasDraft reports whether the items lack changes of RunKeeping.
-func (l *Loaded) HasDraft() bool { return l.draft != nil }
+// HasWorkingCopy reports whether the items lack changes of RunKeeping.
+func (l *Loaded) HasWorkingCopy() bool { return l.workingCopy != nil }
 
-// EncodeDraft applies the changes that RunKeeping has left in the engine to the items, and returns
-// them. Patches works as after Run.
-func (l *Loaded) EncodeDraft() (ns.Delta, error) {
+// EncodeWorkingCopy applies the changes that RunKeeping has left in the engine to the items, and
+// returns them. Patches works as after Run.
+func (l *Loaded) EncodeWorkingCopy() (ns.Delta, error) {
 	l.condition, l.patches = nsimport.Condition{}, nil
-	if l.draft == nil {
+	if l.workingCopy == nil {
 		return ns.Delta{}, nil
 	}
 	if err := l.resolveEnv(); err != nil {
 		return ns.Delta{}, err
 	}
-	if !l.draft.isIntact(l) {
-		return ns.Delta{}, errDraftDestroyed
+	if !l.workingCopy.isIntact(l) {
+		return ns.Delta{}, errWorkingCopyDestroyed
 	}
-	t := &tx{live: l, inst: l.draft.inst, touched: map[string]cell.Var{}, env: l.env}
+	t := &tx{live: l, inst: l.workingCopy.inst, touched: map[string]cell.Var{}, env: l.env}
 	if err := t.store(); err != nil {
-		l.draft.spoilt = true
+		l.workingCopy.spoilt = true
 		return ns.Delta{}, err
 	}
 	return t.delta, nil
 }
 
-// isIntact reports whether the engine still has all changes of the draft, and would run on them.
-func (d *draft) isIntact(l *Loaded) bool {
+// isIntact reports whether the engine still has all changes of the working copy, and would run on
+// them.
+func (d *workingCopy) isIntact(l *Loaded) bool {
 	if d.spoilt || len(l.instances) == 0 || l.instances[0] != d.inst {
 		return false
 	}
@@ -77,11 +79,11 @@ func (d *draft) isIntact(l *Loaded) bool {
 	return true
 }
 
-// dropDraft makes later runs decode the variables of the draft again.
-func (l *Loaded) dropDraft() {
-	if d := l.draft; d != nil {
+// dropWorkingCopy makes later runs decode the variables of the working copy again.
+func (l *Loaded) dropWorkingCopy() {
+	if d := l.workingCopy; d != nil {
 		(&tx{inst: d.inst, touched: d.touched}).invalidateVars()
-		l.draft = nil
+		l.workingCopy = nil
 	}
 }
 
@@ -106,36 +108,37 @@ func (u *unit) changesDeclarations() bool {
 	return retypes || len(u.newVars) > 0 || !u.declDelta.Empty()
 }
 
-// instanceWithDraft is instanceFor for a run that must see the draft. keeps is the result of mayKeep.
-func (l *Loaded) instanceWithDraft(keeps bool, units ...*unit) (*instance, error) {
-	d := l.draft
+// instanceWithWorkingCopy is instanceFor for a run that must see the working copy. keeps is the
+// result of mayKeep.
+func (l *Loaded) instanceWithWorkingCopy(keeps bool, units ...*unit) (*instance, error) {
+	d := l.workingCopy
 	if !d.isIntact(l) {
-		return nil, errDraftDestroyed
+		return nil, errWorkingCopyDestroyed
 	}
 	if !keeps || !l.fits(d.inst, units) {
-		return nil, ErrDraft
+		return nil, ErrWorkingCopy
 	}
 	if err := d.inst.loadAll(units); err != nil {
 		l.closeInstance(d.inst)
-		return nil, errDraftDestroyed
+		return nil, errWorkingCopyDestroyed
 	}
 	return d.inst, nil
 }
 
-// keep adds the variables of a successful run to the draft.
+// keep adds the variables of a successful run to the working copy.
 func (t *tx) keep() {
-	if d := t.live.draft; d != nil {
+	if d := t.live.workingCopy; d != nil {
 		maps.Copy(d.touched, t.touched)
 	} else if len(t.touched) > 0 {
-		t.live.draft = &draft{inst: t.inst, touched: t.touched}
+		t.live.workingCopy = &workingCopy{inst: t.inst, touched: t.touched}
 	}
-	if d := t.live.draft; d != nil {
+	if d := t.live.workingCopy; d != nil {
 		t.live.opt.Storing.Gauge.Keep(d.forgetOutlines)
 	}
 }
 
-// forgetOutlines makes EncodeDraft encode the variables of the draft as a whole.
-func (d *draft) forgetOutlines() {
+// forgetOutlines makes EncodeWorkingCopy encode the variables of the working copy as a whole.
+func (d *workingCopy) forgetOutlines() {
 	for name := range d.touched {
 		d.inst.tracker.Forget(name)
 	}

@@ -1,0 +1,82 @@
+package attempts
+
+import (
+	"time"
+
+	"farm/internal/api"
+)
+
+// A working copy never expires, because it may wait for days for the slowest member of its group.
+// The leader tells the holder when it drops a store interval, but that instruction is lost if the
+// stream breaks. So the worker asks about each working copy that has had no task for a while.
+//
+// Nobody tells a worker about the end of a loop either. So a namespace that gets no task after its
+// store becomes an ordinary part of the cache again, and its process gives way like any other.
+
+const (
+	// idleWorkingCopyTime is the time without a task after which the worker asks about a working
+	// copy, and the time between two questions.
+	idleWorkingCopyTime = 30 * time.Second
+	// idleWorkingCopyTimeInDrain replaces it during a drain, which waits for each working copy.
+	idleWorkingCopyTimeInDrain = 250 * time.Millisecond
+	// maxIdleWorkingCopies limits the working copies in one question.
+	maxIdleWorkingCopies = 1000
+)
+
+// TakeIdleWorkingCopies returns the working copies about which the worker must now ask the leader.
+// It also releases the namespaces of ended loops.
+func (t *Tracker) TakeIdleWorkingCopies(now time.Time) (names []*api.DraftName) {
+	idleTime := idleWorkingCopyTime
+	if t.Draining {
+		idleTime = idleWorkingCopyTimeInDrain
+	}
+	if now.Sub(t.askedAt) < idleTime {
+		return nil
+	}
+	t.askedAt = now
+	t.releaseIdleMembers(now)
+	for e := t.recent.Back(); e != nil && len(names) < maxIdleWorkingCopies; e = e.Prev() {
+		ns := e.Value.(*CachedNamespace)
+		if ns.hasIdleWorkingCopy() && now.Sub(ns.workingCopy.used) >= idleTime {
+			names = append(names, &api.DraftName{Namespace: ns.Name, Stretch: ns.workingCopy.storeInterval})
+		}
+	}
+	for _, name := range names { // the next question begins with the others
+		t.recent.MoveToFront(t.namespaces[name.Namespace].recent)
+	}
+	return names
+}
+
+// releaseIdleMembers stops counting the namespaces that have waited in vain for their next store
+// interval. A large store can take minutes, so its first members stay until this worker has stored
+// the last one.
+func (t *Tracker) releaseIdleMembers(now time.Time) {
+	var idle []*CachedNamespace
+	isOpen := map[uint64]bool{}
+	for e := t.workingCopies.members.Front(); e != nil; e = e.Next() {
+		switch ns := e.Value.(*CachedNamespace); {
+		case ns.hasUnreportedRounds():
+			isOpen[ns.workingCopy.storeInterval] = true
+		case ns.inUse():
+		case ns.workingCopy == nil || now.Sub(ns.workingCopy.used) >= idleWorkingCopyTime:
+			idle = append(idle, ns)
+		}
+	}
+	for _, ns := range idle {
+		if ns.workingCopy == nil || !isOpen[ns.workingCopy.storeInterval] {
+			t.workingCopies.removeMember(ns)
+			t.updateMemory(ns)
+		}
+	}
+}
+
+func (ns *CachedNamespace) hasIdleWorkingCopy() bool { return ns.hasUnreportedRounds() && !ns.inUse() }
+
+// dropWorkingCopy follows the leader's answer. The store interval may have been stored since the
+// question.
+func (t *Tracker) dropWorkingCopy(name *api.DraftName) {
+	ns := t.namespaces[name.GetNamespace()]
+	if ns != nil && ns.hasIdleWorkingCopy() && ns.workingCopy.storeInterval == name.GetStretch() {
+		t.forget(ns)
+	}
+}
