@@ -318,7 +318,7 @@ func (s *State) applyStaged(x *loops.Step, limit uint64) {
 	defer s.spendBytes(record.Reporting, before)
 	for h.Cursor < uint64(len(x.Group)) && s.namespaces.ChangedBytes-before < limit {
 		position := int(h.Cursor)
-		// The history and the trail name the last part as the author.
+		// The history and the undo log name the last part as the author.
 		author := &record.Task{ID: x.PartID(x.Round, position), Namespace: x.Group[position], Kind: record.Run, By: x.By}
 		author.EnsureOptions().Step = x.NewLink(0, h.Cursor, 0)
 		s.steps.TakeStaged(x, position, s.blobs.Chunks, func(c *record.Delta) { s.change(s.namespaces.Get(author.Namespace), author, c) })

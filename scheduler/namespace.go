@@ -168,7 +168,7 @@ func (s *State) remarkOnUndoneReplies(t *record.Task) {
 	restored, inDoubt := wire.NewReader(t.Body).Uint(), false
 	n := s.namespaces.Get(t.Namespace)
 	if id := t.UndoneStep(s.Level); id != "" {
-		l := s.namespaces.TrailOf(n)
+		l := s.namespaces.UndoLogOf(n)
 		restored = l.Steps[loops.EntryToUndo(l, s.steps.Find(id))].Base
 	}
 	if n.Version-restored > record.HistoryVersions {

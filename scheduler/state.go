@@ -159,7 +159,7 @@ func Load(rec record.Records) (*State, error) {
 	each(workers.StreaksPrefix, func(b []byte) error { return s.health.LoadStreaks(b, &s.workers) })
 	each("n/", s.namespaces.Load)
 	each(namespaces.DroppedKey, s.namespaces.LoadDropped)
-	each(record.TrailPrefix, s.namespaces.LoadTrail)
+	each(record.UndoLogPrefix, s.namespaces.LoadUndoLog)
 	each(receipts.AdoptionKey, s.steps.Adoption.Load)
 	each(loops.OpenStepPrefix, s.steps.Load)
 	each(loops.StepTotalsKey, s.steps.LoadTotals)

@@ -205,29 +205,29 @@ func (s *State) cancelTasksOf(x *loops.Step) {
 	}
 }
 
-// followChange updates the trail before a task changes a namespace.
+// followChange updates the undo log before a task changes a namespace.
 func (s *State) followChange(n *record.Namespace, t *record.Task, c *record.Delta) {
 	d, x := &s.namespaces, s.steps.Of(t)
-	if (x == nil && !n.HasTrail) || t.UndoneStep(s.Level) != "" {
+	if (x == nil && !n.HasUndoLog) || t.UndoneStep(s.Level) != "" {
 		return
 	}
-	l := d.TrailOf(n)
+	l := d.UndoLogOf(n)
 	isLook := t.Kind == record.Run && len(l.Steps) > 0 && d.OnlyImports(n, c)
 	switch {
 	case !isLook && x == nil && s.steps.CountsAsRepair(l, t, s.Level):
 		l.AddRepair(n, t, s.Order)
 		d.SaveItems(l, n, c)
 	case t.Kind != record.Run:
-		d.RemoveTrail(n)
-	case isLook, x != nil && s.extendTrail(l, n, x, t):
+		d.RemoveUndoLog(n)
+	case isLook, x != nil && s.extendUndoLog(l, n, x, t):
 		d.SaveItems(l, n, c)
 	case len(l.Steps) > 0:
-		d.CutTrail(l, 0, len(l.Steps))
-		d.PutTrail(n, l)
+		d.CutUndoLog(l, 0, len(l.Steps))
+		d.PutUndoLog(n, l)
 	}
 }
 
-// followOwnRemoval updates the step of a method that is about to remove its namespace. The trail
+// followOwnRemoval updates the step of a method that is about to remove its namespace. The undo log
 // goes with the namespace, and WasReset must not take that for the work of somebody else.
 func (s *State) followOwnRemoval(t *record.Task) {
 	s.ledgers.FollowOwnRemoval(t)
@@ -246,15 +246,15 @@ func (s *State) followOwnRemoval(t *record.Task) {
 	x.Members[position] |= loops.MemberRemoved
 }
 
-// extendTrail records that a step changes a namespace. It reports whether the step is the newest on
-// the trail, which it cannot become again after other work.
-func (s *State) extendTrail(l *record.Trail, n *record.Namespace, x *loops.Step, t *record.Task) bool {
+// extendUndoLog records that a step changes a namespace. It reports whether the step is the newest
+// on the undo log, which it cannot become again after other work.
+func (s *State) extendUndoLog(l *record.UndoLog, n *record.Namespace, x *loops.Step, t *record.Task) bool {
 	position, inGroup := x.Positions[n.Name]
 	if !inGroup {
 		return false
 	}
 	if x.Members[position]&loops.MemberChanged != 0 {
-		if !n.HasTrail || l.Since > x.LastChange {
+		if !n.HasUndoLog || l.Since > x.LastChange {
 			x.Members[position] |= loops.MemberReset
 		}
 		joinRepairs(&s.namespaces, l, n, x)
@@ -262,17 +262,17 @@ func (s *State) extendTrail(l *record.Trail, n *record.Namespace, x *loops.Step,
 	}
 	x.Members[position] |= loops.MemberChanged
 	x.LastChange = s.Order
-	if !n.HasTrail {
+	if !n.HasUndoLog {
 		l.Since = s.Order
 	}
 	isRepair := !x.IsLoop() && s.steps.CountsAsRepair(l, t, s.Level)
-	l.Steps = append(l.Steps, record.TrailStep{Serial: x.Serial, Base: n.Version, Complete: true, IsRepair: isRepair})
+	l.Steps = append(l.Steps, record.UndoLogStep{Serial: x.Serial, Base: n.Version, Complete: true, IsRepair: isRepair})
 	return true
 }
 
 // canUndo checks that an existing namespace can return to its content before a step.
 func canUndo(d *namespaces.Store, n *record.Namespace, x *loops.Step, level uint64) record.Result {
-	l := d.TrailOf(n)
+	l := d.UndoLogOf(n)
 	at := loops.EntryToUndo(l, x)
 	if at < 0 {
 		return loops.RefuseLossOfWork(d, n, x, level)
@@ -305,7 +305,7 @@ func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, r
 	if r := canUndo(d, n, x, s.Level); r.Code != record.OK {
 		return record.Delta{}, r
 	}
-	l := d.TrailOf(n)
+	l := d.UndoLogOf(n)
 	return d.Difference(n, d.ContentBefore(l, loops.EntryToUndo(l, x))), record.Result{Code: record.OK}
 }
 
@@ -331,7 +331,7 @@ func (s *State) releaseMessagesOf(x *loops.Step) {
 }
 
 // joinRepairs merges the repairs of a loop into its entry, if only repairs follow that entry.
-func joinRepairs(d *namespaces.Store, l *record.Trail, n *record.Namespace, x *loops.Step) {
+func joinRepairs(d *namespaces.Store, l *record.UndoLog, n *record.Namespace, x *loops.Step) {
 	at := l.BeforeRepairs()
 	if at < 0 || at == len(l.Steps)-1 || l.Steps[at].Serial != x.Serial {
 		return
@@ -344,11 +344,11 @@ func joinRepairs(d *namespaces.Store, l *record.Trail, n *record.Namespace, x *l
 		}
 	}
 	added.Sort()
-	repairs := record.Trail{Namespace: l.Namespace, Steps: slices.Clone(l.Steps[at+1:])}
+	repairs := record.UndoLog{Namespace: l.Namespace, Steps: slices.Clone(l.Steps[at+1:])}
 	l.Steps = l.Steps[:at+1]
 	if l.Newest().Complete {
 		d.AddSaved(l, n, own, added.Put)
 	}
-	d.CutTrail(&repairs, 0, len(repairs.Steps)) // only now, because their chunks need a reference
-	d.PutTrail(n, l)
+	d.CutUndoLog(&repairs, 0, len(repairs.Steps)) // only now, because their chunks need a reference
+	d.PutUndoLog(n, l)
 }

@@ -39,7 +39,7 @@ func TestLongCodeOfPartsComesInPortions(t *testing.T) {
 	}
 }
 
-// A message changes a few bytes, but the trail then writes all that the part has replaced.
+// A message changes a few bytes, but the undo log then writes all that the part has replaced.
 func TestSavedItemsComeInPortions(t *testing.T) {
 	s := newStepScene(t)
 	large := logDelta(strings.Repeat("x", s.smallPortion()))

@@ -305,7 +305,7 @@ func TestUndoOfARepairedLoop(t *testing.T) {
 					s.reload()
 					s.do(&record.Submit{ID: "undo-" + name, Namespace: name, Kind: record.Restore, Body: record.UndoBody("l")})
 					s.wantLog(name, ">")
-					if n := s.state.Namespace(name); n.Items != 1 || len(s.state.namespaces.TrailOf(n).Steps) > 0 {
+					if n := s.state.Namespace(name); n.Items != 1 || len(s.state.namespaces.UndoLogOf(n).Steps) > 0 {
 						t.Errorf("%s keeps %d items, or its trail", name, n.Items)
 					}
 				}

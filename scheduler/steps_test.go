@@ -118,7 +118,7 @@ func TestMessageWaitsForItsPart(t *testing.T) {
 func TestUndoOfManySteps(t *testing.T) {
 	s := newStepScene(t)
 	var before []string
-	for i := range record.MaxTrailSteps + 1 {
+	for i := range record.MaxUndoLogSteps + 1 {
 		id := fmt.Sprint("s", i)
 		before = append(before, s.logOf("c0"))
 		s.do(&record.OpenStep{ID: id, Group: trio[:2]})
@@ -127,7 +127,7 @@ func TestUndoOfManySteps(t *testing.T) {
 		s.end(id+"-0/0", record.Permanent)
 		s.runHeads()
 	}
-	for i := record.MaxTrailSteps; i > 0; i-- {
+	for i := record.MaxUndoLogSteps; i > 0; i-- {
 		id := fmt.Sprint("s", i)
 		s.refused(&record.ChangeStep{ID: fmt.Sprint("s", i-1), Change: record.UndoStep}, record.Conflict, "later work")
 		s.do(&record.ChangeStep{ID: id, Change: record.UndoStep})
@@ -223,7 +223,7 @@ func TestLoopKeepsNothingOfItsRounds(t *testing.T) {
 		records := len(s.state.settled())
 		s.wait(record.MaxKeep)
 		for key := range s.state.settled() {
-			if key[0] == 'S' && !strings.HasPrefix(key, record.TrailPrefix) && !strings.HasPrefix(key, record.SavedPrefix) {
+			if key[0] == 'S' && !strings.HasPrefix(key, record.UndoLogPrefix) && !strings.HasPrefix(key, record.SavedPrefix) {
 				t.Errorf("the record %q does not expire", key)
 			}
 		}
@@ -345,7 +345,7 @@ func TestBufferedMessagesLeaveSpaceForTheirPart(t *testing.T) {
 	s.wantLog("c1", "> a"+strings.Repeat(" ac0", 100))
 }
 
-func TestTrailHoldsAndReleasesChunks(t *testing.T) {
+func TestUndoLogHoldsAndReleasesChunks(t *testing.T) {
 	s := newStepScene(t)
 	write := func(id, text string, receivers ...string) {
 		s.do(uploadOf(text))

@@ -216,7 +216,7 @@ var limitTables = []struct {
 		{"lasting [receipts](../loops.md#limits-of-receipts) of a namespace", "scheduler.MaxLastingReceipts", "number"},
 		{"its other receipts; the oldest go first", "scheduler.MaxPassingReceipts", "number"},
 		{"value and output in a receipt", "scheduler.MaxReceiptResult", "bytes"},
-		{"steps that can be undone", "scheduler/record.MaxTrailSteps", "number"},
+		{"steps that can be undone", "scheduler/record.MaxUndoLogSteps", "number"},
 		{"replaced values in chunks that a namespace keeps for them", "scheduler/record.MaxPastBytes", "bytes"},
 	}},
 	{"Security", []limit{

@@ -228,7 +228,7 @@ type StepTrace struct {
 	Escaped bool // see markEscape
 	// RevivesOnly means that the present resumption concerns only the messages that have missed their parts.
 	RevivesOnly bool
-	IsRestored  bool // the record was made from receipts, so the trails of its namespaces lack it
+	IsRestored  bool // the record was made from receipts, so the undo logs of its namespaces lack it
 }
 
 func (f *StepTrace) Append(b []byte) []byte {

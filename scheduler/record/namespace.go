@@ -32,7 +32,7 @@ type Namespace struct {
 	CountedTasks int32      // length of the line in Store.Usage
 	Dirty        bool
 	Gone         bool
-	HasTrail     bool // see namespaces/step_undo.go
+	HasUndoLog   bool // see namespaces/step_undo.go
 }
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only

@@ -44,18 +44,18 @@ func (c *ChangeStep) AppendTo(b []byte) []byte {
 }
 
 // The history of a namespace cannot undo a step: twelve messages to one receiver make twelve
-// versions, and it keeps ten. So a namespace has a trail of the last steps that have changed it. For
-// each step it saves the items as they were before that step first changed them. An undo takes the
-// newest step off the trail, and the step before becomes the newest.
+// versions, and it keeps ten. So a namespace has an undo log of the last steps that have changed
+// it. For each step it saves the items as they were before that step first changed them. An undo
+// takes the newest step off the undo log, and the step before becomes the newest.
 //
-// Any other change empties the trail, because an undo would lose that work. A set, restore or
-// removal even deletes the trail's record, by which a repeated step knows that its effect is gone.
-// The repair of a loop is the exception, see loops/step_undo.go.
+// Any other change empties the undo log, because an undo would lose that work. A set, restore or
+// removal even deletes the undo log's record, by which a repeated step knows that its effect is
+// gone. The repair of a loop is the exception, see loops/step_undo.go.
 const (
-	TrailPrefix = "Sn/" // + namespace: the trail
-	SavedPrefix = "Su/" // + namespace, "/", serial: the saved items by key, in the format of undo
+	UndoLogPrefix = "Sn/" // + namespace: the undo log
+	SavedPrefix   = "Su/" // + namespace, "/", serial: the saved items by key, in the format of undo
 
-	MaxTrailSteps = 8
+	MaxUndoLogSteps = 8
 )
 
 // UndoBody returns the Body of a Restore task that takes back a step after UndoStep.
@@ -73,13 +73,13 @@ func (t *Task) UndoneStep(level uint64) string {
 	return r.String()
 }
 
-type Trail struct {
+type UndoLog struct {
 	Namespace string
-	Since     uint64      // Counters.Order at the creation of the record
-	Steps     []TrailStep // the oldest first
+	Since     uint64        // Counters.Order at the creation of the record
+	Steps     []UndoLogStep // the oldest first
 }
 
-type TrailStep struct {
+type UndoLogStep struct {
 	Serial   uint64 // for a repair outside all steps, the Order of its task
 	Base     uint64 // version before the step
 	InChunks uint64 // bytes of its saved values in chunks
@@ -87,15 +87,15 @@ type TrailStep struct {
 	IsRepair bool
 }
 
-// Newest returns the last step of the trail, or the zero value.
-func (l *Trail) Newest() TrailStep {
+// Newest returns the last step of the undo log, or the zero value.
+func (l *UndoLog) Newest() UndoLogStep {
 	if len(l.Steps) == 0 {
-		return TrailStep{}
+		return UndoLogStep{}
 	}
 	return l.Steps[len(l.Steps)-1]
 }
 
-func (l *Trail) SavedKey(serial uint64) string {
+func (l *UndoLog) SavedKey(serial uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(SavedPrefix+l.Namespace+"/"), serial))
 }
 
@@ -104,16 +104,16 @@ func HasItem(sorted []Item, key string) bool {
 	return found
 }
 
-func (l *Trail) IsTooLong() bool {
+func (l *UndoLog) IsTooLong() bool {
 	var inChunks uint64
 	for _, x := range l.Steps {
 		inChunks += x.InChunks
 	}
-	return len(l.Steps) > MaxTrailSteps || inChunks > MaxPastBytes
+	return len(l.Steps) > MaxUndoLogSteps || inChunks > MaxPastBytes
 }
 
 // BeforeRepairs returns the index of the newest entry that is no repair, or -1.
-func (l *Trail) BeforeRepairs() int {
+func (l *UndoLog) BeforeRepairs() int {
 	at := len(l.Steps) - 1
 	for at >= 0 && l.Steps[at].IsRepair {
 		at--
@@ -121,10 +121,11 @@ func (l *Trail) BeforeRepairs() int {
 	return at
 }
 
-// AddRepair gives the repair by a task outside all steps an entry on the trail. order is State.Order.
-func (l *Trail) AddRepair(n *Namespace, t *Task, order uint64) {
+// AddRepair gives the repair by a task outside all steps an entry on the undo log. order is
+// State.Order.
+func (l *UndoLog) AddRepair(n *Namespace, t *Task, order uint64) {
 	if t.Kind != Run {
 		l.Since = order // for WasReset
 	}
-	l.Steps = append(l.Steps, TrailStep{Serial: t.Order, Base: n.Version, Complete: true, IsRepair: true})
+	l.Steps = append(l.Steps, UndoLogStep{Serial: t.Order, Base: n.Version, Complete: true, IsRepair: true})
 }

@@ -438,8 +438,8 @@ func keepsImportsOf(d *namespaces.Store, x *Step) bool {
 		return false
 	}
 	var versionBefore uint64 // of the loop, or a lower one
-	steps := d.TrailOf(n).Steps
-	if i := slices.IndexFunc(steps, func(step record.TrailStep) bool { return step.Serial == x.Serial }); i >= 0 {
+	steps := d.UndoLogOf(n).Steps
+	if i := slices.IndexFunc(steps, func(step record.UndoLogStep) bool { return step.Serial == x.Serial }); i >= 0 {
 		versionBefore = steps[i].Base
 	}
 	return n.Cleared <= versionBefore

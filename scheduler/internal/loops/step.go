@@ -322,7 +322,7 @@ type StepProgress struct {
 	Shared bool // it can have tasks of other tokens than by
 
 	Interrupted   bool   // the client of a plain step has cancelled its parts
-	Repaired      bool   // the trails of a loop include a repair
+	Repaired      bool   // the undo logs of a loop include a repair
 	HadStoreEvery bool   // a command has taken OpenStep.StoreEvery from a loop
 	Continued     uint64 // Counters.Order at the last command that has continued a loop
 

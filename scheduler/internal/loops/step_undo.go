@@ -49,18 +49,18 @@ func RefuseLossOfWork(d *namespaces.Store, n *record.Namespace, x *Step, level u
 			"only the cells and sets that repair a failed loop are undone with it")
 	}
 	return record.Refuse(record.Conflict, "the later work of task %s would be lost: farm undoes at most the last %d steps, the newest first, and none before other work",
-		newest, record.MaxTrailSteps)
+		newest, record.MaxUndoLogSteps)
 }
 
-// FinishUndo takes a step off the trail if the task has just undone it.
+// FinishUndo takes a step off the undo log if the task has just undone it.
 func FinishUndo(d *namespaces.Store, n *record.Namespace, t *record.Task, steps *Store, at record.Moment) {
 	id := t.UndoneStep(at.Level)
 	if id == "" {
 		return
 	}
-	l, x := d.TrailOf(n), steps.Find(id)
-	d.CutTrail(l, EntryToUndo(l, x), len(l.Steps))
-	d.PutTrail(n, l)
+	l, x := d.UndoLogOf(n), steps.Find(id)
+	d.CutUndoLog(l, EntryToUndo(l, x), len(l.Steps))
+	d.PutUndoLog(n, l)
 	steps.Reopen(x, at.Now)
 	x.Sealed = false
 	x.Members[x.Positions[n.Name]] &^= MemberChanged
@@ -72,11 +72,12 @@ func WasReset(d *namespaces.Store, x *Step, position int) bool {
 	if flags&MemberChanged == 0 {
 		return flags&MemberRemoved != 0 && flags&MemberReset != 0
 	}
-	return flags&MemberReset != 0 || !n.HasTrail || d.TrailOf(n).Since > x.LastChange
+	return flags&MemberReset != 0 || !n.HasUndoLog || d.UndoLogOf(n).Since > x.LastChange
 }
 
 // MarkResets stores the results of WasReset before a step continues. Its first change of another
-// namespace would raise LastChange, and hide a set after which another step has begun a new trail.
+// namespace would raise LastChange, and hide a set after which another step has begun a new undo
+// log.
 func MarkResets(d *namespaces.Store, x *Step) {
 	for position := range x.Members {
 		if WasReset(d, x, position) {
@@ -146,9 +147,9 @@ func (x *Step) KeepFailed(t *record.Task, rec record.Records) {
 	x.Kept++
 }
 
-// The user repairs a failed loop with a cell or a set, for example by declaring a corrected function.
-// As other work, that would end the loop's place on the trail. From the level UndoneRepairs on, it
-// counts as work of the loop instead, and an undo of the loop takes back both.
+// The user repairs a failed loop with a cell or a set, for example by declaring a corrected
+// function. As other work, that would end the loop's place on the undo log. From the level
+// UndoneRepairs on, it counts as work of the loop instead, and an undo of the loop takes back both.
 //
 // A repair first gets an entry of its own behind the loop's entry, so that a plain step can still be
 // undone alone. The two entries become one when the loop changes the namespace again. Until the
@@ -159,7 +160,7 @@ func (x *Step) KeepFailed(t *record.Task, rec record.Records) {
 
 // CountsAsRepair reports whether a task repairs the loop that has last changed its namespace, and
 // records that in the loop.
-func (l *Store) CountsAsRepair(changes *record.Trail, t *record.Task, level uint64) bool {
+func (l *Store) CountsAsRepair(changes *record.UndoLog, t *record.Task, level uint64) bool {
 	isCell := t.Kind == record.Run && !t.CallsMethod() && !t.IsTransaction()
 	isSet := t.Kind == record.Patch || t.Kind == record.PatchChunks
 	at := changes.BeforeRepairs()
@@ -179,9 +180,9 @@ func (l *Store) CountsAsRepair(changes *record.Trail, t *record.Task, level uint
 	return true
 }
 
-// EntryToUndo returns the index of the entry with which the undo of a step begins, or -1 if the trail
-// ends with later work.
-func EntryToUndo(l *record.Trail, x *Step) int {
+// EntryToUndo returns the index of the entry with which the undo of a step begins, or -1 if the
+// undo log ends with later work.
+func EntryToUndo(l *record.UndoLog, x *Step) int {
 	at, newest := l.BeforeRepairs(), l.Newest().Serial
 	hasContinued := newest < x.Opened() || !x.NeedsRepair()
 	switch {

@@ -158,7 +158,7 @@ func (d *Store) CannotLoad(w *record.Worker, t *record.Task, level uint64) bool 
 // members at once. Nobody waits for a round, and the loop waits for no reader.
 //
 // The history could not serve these readers, because it has only ten versions, and drops large
-// ones. The trail has the content from before the first round. A store interval changes no item
+// ones. The undo log has the content from before the first round. A store interval changes no item
 // until its store, so it needs the copies only for a store that comes between two supersteps, or
 // takes several entries.
 

@@ -416,7 +416,7 @@ func (d *Store) Clear(n *record.Namespace, now int64, level uint64) {
 			watcher.NamespaceRemoved(n.Name)
 		}
 	}
-	d.RemoveTrail(n)
+	d.RemoveUndoLog(n)
 	keys := d.variableUseKeys(n.Name, level)
 	var held []record.Item
 	d.Rec.Scan(ItemKey(n.Name, ""), "", func(k string, rec []byte) bool {

@@ -8,14 +8,14 @@ import (
 	"farm/scheduler/record"
 )
 
-func decodeTrail(b []byte) (*record.Trail, error) {
+func decodeUndoLog(b []byte) (*record.UndoLog, error) {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return nil, &record.VersionError{What: "record of a namespace's steps", Got: v, Want: record.RecordVersion}
 	}
-	l := &record.Trail{Namespace: r.String(), Since: r.Uint()}
+	l := &record.UndoLog{Namespace: r.String(), Since: r.Uint()}
 	for range r.Count() {
-		l.Steps = append(l.Steps, record.TrailStep{Serial: r.Uint(), Base: r.Uint(), InChunks: r.Uint(), Complete: r.Bool()})
+		l.Steps = append(l.Steps, record.UndoLogStep{Serial: r.Uint(), Base: r.Uint(), InChunks: r.Uint(), Complete: r.Bool()})
 	}
 	if len(r.Rest()) > 0 {
 		for i := range l.Steps {
@@ -25,24 +25,24 @@ func decodeTrail(b []byte) (*record.Trail, error) {
 	return l, r.Done()
 }
 
-func (d *Store) PutTrail(n *record.Namespace, l *record.Trail) {
+func (d *Store) PutUndoLog(n *record.Namespace, l *record.UndoLog) {
 	b := wire.AppendUint(wire.AppendString([]byte{record.RecordVersion}, n.Name), l.Since)
 	b = wire.AppendUint(b, uint64(len(l.Steps)))
 	for _, x := range l.Steps {
 		b = wire.AppendUint(wire.AppendUint(b, x.Serial), x.Base)
 		b = wire.AppendBool(wire.AppendUint(b, x.InChunks), x.Complete)
 	}
-	if slices.ContainsFunc(l.Steps, func(x record.TrailStep) bool { return x.IsRepair }) {
+	if slices.ContainsFunc(l.Steps, func(x record.UndoLogStep) bool { return x.IsRepair }) {
 		for _, x := range l.Steps {
 			b = wire.AppendBool(b, x.IsRepair)
 		}
 	}
-	d.Rec.Put(record.TrailPrefix+n.Name, b)
-	n.HasTrail = true
+	d.Rec.Put(record.UndoLogPrefix+n.Name, b)
+	n.HasUndoLog = true
 }
 
-func (d *Store) LoadTrail(b []byte) error {
-	l, err := decodeTrail(b)
+func (d *Store) LoadUndoLog(b []byte) error {
+	l, err := decodeUndoLog(b)
 	if err != nil {
 		return err
 	}
@@ -50,24 +50,25 @@ func (d *Store) LoadTrail(b []byte) error {
 	if n == nil {
 		return wire.ErrCorrupt
 	}
-	n.HasTrail = true
+	n.HasUndoLog = true
 	return nil
 }
 
-// TrailOf returns a copy of the trail, which is empty if there is no record. It panics if that is damaged.
-func (d *Store) TrailOf(n *record.Namespace) *record.Trail {
-	if !n.HasTrail {
-		return &record.Trail{Namespace: n.Name}
+// UndoLogOf returns a copy of the undo log, which is empty if there is no record. It panics if that
+// is damaged.
+func (d *Store) UndoLogOf(n *record.Namespace) *record.UndoLog {
+	if !n.HasUndoLog {
+		return &record.UndoLog{Namespace: n.Name}
 	}
-	l, err := decodeTrail(d.Rec.Get(record.TrailPrefix + n.Name))
+	l, err := decodeUndoLog(d.Rec.Get(record.UndoLogPrefix + n.Name))
 	if err != nil {
 		panic("scheduler: trail record: " + err.Error())
 	}
 	return l
 }
 
-// CutTrail removes a range of steps with their saved items. The caller stores the trail.
-func (d *Store) CutTrail(l *record.Trail, from, to int) {
+// CutUndoLog removes a range of steps with their saved items. The caller stores the undo log.
+func (d *Store) CutUndoLog(l *record.UndoLog, from, to int) {
 	for _, x := range l.Steps[from:to] {
 		if x.InChunks > 0 {
 			d.unpinPrevious(MustUndo(d.Rec.Get(l.SavedKey(x.Serial))))
@@ -77,14 +78,14 @@ func (d *Store) CutTrail(l *record.Trail, from, to int) {
 	l.Steps = slices.Delete(l.Steps, from, to)
 }
 
-func (d *Store) RemoveTrail(n *record.Namespace) {
-	if !n.HasTrail {
+func (d *Store) RemoveUndoLog(n *record.Namespace) {
+	if !n.HasUndoLog {
 		return
 	}
-	l := d.TrailOf(n)
-	d.CutTrail(l, 0, len(l.Steps))
-	d.Rec.Delete(record.TrailPrefix + n.Name)
-	n.HasTrail = false
+	l := d.UndoLogOf(n)
+	d.CutUndoLog(l, 0, len(l.Steps))
+	d.Rec.Delete(record.UndoLogPrefix + n.Name)
+	n.HasUndoLog = false
 }
 
 // OnlyImports reports whether a delta only adds imports, as `import "fmt"; fmt.Println(x)` does.
@@ -94,8 +95,9 @@ func (d *Store) OnlyImports(n *record.Namespace, c *record.Delta) bool {
 	return len(c.Delete) == 0 && !slices.ContainsFunc(c.Put, isWork) && d.newItems(n, c) == uint64(len(c.Put))
 }
 
-// SaveItems saves those items of a delta that the newest step has not changed yet, and stores the trail.
-func (d *Store) SaveItems(l *record.Trail, n *record.Namespace, c *record.Delta) {
+// SaveItems saves those items of a delta that the newest step has not changed yet, and stores the
+// undo log.
+func (d *Store) SaveItems(l *record.UndoLog, n *record.Namespace, c *record.Delta) {
 	if !l.Newest().Complete {
 		return
 	}
@@ -106,7 +108,7 @@ func (d *Store) SaveItems(l *record.Trail, n *record.Namespace, c *record.Delta)
 }
 
 // SavedItems returns the items of an entry, sorted by key.
-func (d *Store) SavedItems(l *record.Trail, at int) []record.Item {
+func (d *Store) SavedItems(l *record.UndoLog, at int) []record.Item {
 	if b := d.Rec.Get(l.SavedKey(l.Steps[at].Serial)); b != nil {
 		return MustUndo(b).Previous
 	}
@@ -114,7 +116,7 @@ func (d *Store) SavedItems(l *record.Trail, at int) []record.Item {
 }
 
 // ContentBefore returns the items that the entries from an index on have changed, as they were before.
-func (d *Store) ContentBefore(l *record.Trail, from int) map[string]record.Item {
+func (d *Store) ContentBefore(l *record.UndoLog, from int) map[string]record.Item {
 	items := map[string]record.Item{}
 	for at := len(l.Steps) - 1; at >= from; at-- {
 		for _, it := range d.SavedItems(l, at) {
@@ -124,8 +126,8 @@ func (d *Store) ContentBefore(l *record.Trail, from int) map[string]record.Item 
 	return items
 }
 
-// AddSaved adds items to the saved ones of the newest step, and stores the trail.
-func (d *Store) AddSaved(l *record.Trail, n *record.Namespace, saved, added []record.Item) {
+// AddSaved adds items to the saved ones of the newest step, and stores the undo log.
+func (d *Store) AddSaved(l *record.UndoLog, n *record.Namespace, saved, added []record.Item) {
 	step := l.Newest()
 	u := &Undo{Complete: step.Base > 0 && !d.SkipsUndo}
 	all := record.Delta{Put: slices.Concat(saved, added)}
@@ -142,21 +144,21 @@ func (d *Store) AddSaved(l *record.Trail, n *record.Namespace, saved, added []re
 		d.ChangedBytes += uint64(u.size)
 		l.Steps[len(l.Steps)-1] = step
 	} else {
-		d.CutTrail(l, 0, len(l.Steps))
+		d.CutUndoLog(l, 0, len(l.Steps))
 		l.Steps = append(l.Steps, step)
 	}
 	for l.IsTooLong() {
-		d.CutTrail(l, 0, 1)
+		d.CutUndoLog(l, 0, 1)
 	}
-	d.PutTrail(n, l)
+	d.PutUndoLog(n, l)
 }
 
 // ResavedBytes returns the size of the saved items that a delta may make SaveItems write again.
 func (d *Store) ResavedBytes(n *record.Namespace, c *record.Delta) uint64 {
-	if !n.HasTrail {
+	if !n.HasUndoLog {
 		return 0
 	}
-	l := d.TrailOf(n)
+	l := d.UndoLogOf(n)
 	b := d.Rec.Get(l.SavedKey(l.Newest().Serial))
 	if b == nil || len(d.unsavedItems(n, c, MustUndo(b).Previous)) == 0 {
 		return 0
