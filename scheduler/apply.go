@@ -58,7 +58,7 @@ func (s *State) applyDue(previous int64) {
 	s.blobs.Chunks.Expire(s.Clock)
 	s.foldMore()
 	s.wakeSteps()
-	s.steps.Journals.Sweep(s.Clock)
+	s.steps.LoopHistories.Sweep(s.Clock)
 	s.ledgers.Sweep()
 }
 
@@ -121,7 +121,7 @@ func (s *State) NextDeadline() (at int64) {
 	}
 	s.steps.EachDeadline(next)
 	s.slotReservations.EachDeadline(next)
-	if due := s.steps.Journals.NextExpiry(s.Clock); due != 0 {
+	if due := s.steps.LoopHistories.NextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
 	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.Remains() || s.ledgers.NeedsSweep() {

@@ -104,7 +104,7 @@ func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
 const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
-var userPrefixes = []string{loops.JournalFilesPrefix, record.ShownPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+var userPrefixes = []string{loops.LoopHistoryFilesPrefix, record.ShownPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as in "job render".
 // A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
@@ -143,7 +143,7 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, values []*chunk.Manifest) {
 	namespace, _, _ := strings.Cut(name, "/")
 	switch prefix {
-	case loops.JournalFilesPrefix:
+	case loops.LoopHistoryFilesPrefix:
 		bundle := loops.ReadBundleRecord(b)
 		return "loop " + bundle.Loop, []*chunk.Manifest{&bundle.Files}
 	case "i/":

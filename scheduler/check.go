@@ -82,7 +82,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		return err
 	})
 	each(loops.ClosedStepPrefix, decodes(s.steps.Decode))
-	each(loops.JournalFilesPrefix, func(_ string, b []byte) error {
+	each(loops.LoopHistoryFilesPrefix, func(_ string, b []byte) error {
 		held.add(&loops.ReadBundleRecord(b).Files)
 		return nil
 	})

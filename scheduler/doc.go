@@ -47,7 +47,7 @@
 //	unfinished        the tasks that a retry of their job must handle
 //	unfolded          the finished tasks whose results wait for an ordered fold
 //	removals          the removed jobs of which tasks may remain
-//	steps             the steps and loops, with their store intervals and journals
+//	steps             the steps and loops, with their store intervals and loop histories
 //	holders           the workers with working copies, and the tasks that are bound to those that drain
 //	slotReservations  the slots that running loops keep
 //	cutter            the rounds that stopping loops give up
@@ -96,7 +96,7 @@
 //	level, rules, lasting    feature levels, and the two tables below
 //	task, transaction, job   the work, from its submission to its end
 //	pipeline                 jobs that take their inputs from jobs
-//	steps, journal           steps, loops and store intervals, and the output that loops keep
+//	steps, loopHistory       steps, loops and store intervals, and the output that loops keep
 //	worker, queue, schedule  the workers, the limits of queues, and tasks that recur
 //	namespace, deployment    the contexts, and the programs that they run
 //	ledger                   the receipts of namespaces, by which a script can start again
@@ -148,7 +148,7 @@
 //
 // A step runs one task, its part, in each namespace of a group, and buffers the messages of the
 // parts until their receivers are ready (loops/step.go). A loop is a step whose parts the scheduler
-// creates itself, round after round (loop.go). Its tasks vanish with their round, and its journal
+// creates itself, round after round (loop.go). Its tasks vanish with their round, and its history
 // keeps their output, values and files (loops/history.go). Many rounds form a store interval. Their
 // changes stay on the workers as working copies, until a store commits them together
 // (loop_interval.go).

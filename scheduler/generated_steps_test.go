@@ -213,16 +213,16 @@ func (h *history) skipMessage() bool {
 // receiveFiles is a client that writes the files of a loop, or the first of them.
 func (h *history) receiveFiles() bool {
 	id := h.loopID()
-	j := h.s.Journal(id, nil, JournalQuery{Files: true})
+	j := h.s.LoopHistory(id, nil, LoopHistoryQuery{Files: true})
 	if j == nil || len(j.Bundles) == 0 {
 		return false
 	}
-	return h.request(&ReceiveFiles{Loop: id, Journal: j.Space.ID, NextBundle: oneOf(h, "bundles", j.NextBundle, j.Bundles[0].Number+1)})
+	return h.request(&ReceiveFiles{Loop: id, LoopHistory: j.Space.ID, NextBundle: oneOf(h, "bundles", j.NextBundle, j.Bundles[0].Number+1)})
 }
 
 // freeFiles is a leader whose disk is low. No bundle that nobody has received may go.
 func (h *history) freeFiles() bool {
-	h.nextEntry() // journals can expire at its beginning
+	h.nextEntry() // loop histories can expire at its beginning
 	if !h.s.FilesCanGiveWay(h.s.Clock) {
 		return false
 	}
@@ -238,8 +238,8 @@ const lostFiles faultKind = "files give way that nobody has received"
 
 func (h *history) unreceivedBundles() (count int) {
 	for _, id := range h.s.LoopsBySpace(nil, false, math.MaxInt) {
-		received := h.s.Journal(id, nil, JournalQuery{}).Space.Received
-		count += len(h.s.Journal(id, nil, JournalQuery{Files: true, FromBundle: received}).Bundles)
+		received := h.s.LoopHistory(id, nil, LoopHistoryQuery{}).Space.Received
+		count += len(h.s.LoopHistory(id, nil, LoopHistoryQuery{Files: true, FromBundle: received}).Bundles)
 	}
 	return count
 }

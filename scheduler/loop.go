@@ -24,11 +24,11 @@ func (s *State) FilesCanGiveWay(now int64) bool {
 // of their files, then the size of their output, and then prefers the newer loop. With onlyClosed, it
 // leaves out the loops that State.Loops lists.
 //
-// A journal records the ID of its loop only from feature level 11 on. An older loop is found only
-// through its files.
+// A loop history records the ID of its loop only from feature level 11 on. An older loop is found
+// only through its files.
 func (s *State) LoopsBySpace(token *record.Token, onlyClosed bool, limit int) (ids []string) {
-	list := s.steps.Journals.All()
-	slices.SortFunc(list, func(a, b *loops.Journal) int {
+	list := s.steps.LoopHistories.All()
+	slices.SortFunc(list, func(a, b *loops.LoopHistory) int {
 		return cmp.Or(cmp.Compare(b.FileBytes, a.FileBytes), cmp.Compare(b.OutputBytes, a.OutputBytes), cmp.Compare(b.Serial, a.Serial))
 	})
 	for _, j := range list {
@@ -45,17 +45,18 @@ func (s *State) LoopsBySpace(token *record.Token, onlyClosed bool, limit int) (i
 	return ids
 }
 
-// Journal returns the journal of a loop, or nil if the token sees no such loop. A nil token sees all.
-func (s *State) Journal(id string, token *record.Token, q record.JournalQuery) *record.Journal {
+// LoopHistory returns the history of a loop, or nil if the token sees no such loop. A nil token
+// sees all.
+func (s *State) LoopHistory(id string, token *record.Token, q record.LoopHistoryQuery) *record.LoopHistory {
 	x := s.steps.Find(id)
 	if x == nil || !x.IsLoop() || !loops.SeesStep(token, x) {
 		return nil
 	}
-	j := s.steps.Journals.Find(x.Serial)
+	j := s.steps.LoopHistories.Find(x.Serial)
 	if j == nil { // it has expired, or the level is too low
-		return &record.Journal{LostRound: x.Done, LacksFiles: x.Done > 0, BeginsLate: x.Done > 0}
+		return &record.LoopHistory{LostRound: x.Done, LacksFiles: x.Done > 0, BeginsLate: x.Done > 0}
 	}
-	v := &record.Journal{Warnings: j.Warnings(), FileBytes: j.FileBytes, LostRound: j.LostRound}
+	v := &record.LoopHistory{Warnings: j.Warnings(), FileBytes: j.FileBytes, LostRound: j.LostRound}
 	v.BeginsLate = j.FirstRound > 1
 	if q.Output {
 		j.ReadOutput(v, q)
@@ -72,7 +73,8 @@ func (s *State) Journal(id string, token *record.Token, q record.JournalQuery) *
 
 // A loop begins a round when all parts and messages of the round before have succeeded. Nothing
 // grows with the rounds: each part replaces the finished part of its namespace, and messages are
-// not kept (see storeFinished). Only the journal remembers earlier rounds (see loops/history.go).
+// not kept (see storeFinished). Only the loop history remembers earlier rounds (see
+// loops/history.go).
 //
 // A loop stores no state of its own. The state follows from its counters, and loopState sums it up:
 //

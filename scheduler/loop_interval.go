@@ -520,7 +520,7 @@ func (s *State) dropStoreInterval(x *loops.Step) {
 	h.Proven = x.IsCatchingUp() && h.InRow == 0 // an ordinary round could fail halfway
 	h.Pace.Since = 0
 	h.Enter(record.Closed)
-	s.steps.JournalDropped(x, x.Done, s.Level)
+	s.steps.LoopHistoryDropped(x, x.Done, s.Level)
 	x.Round, x.Created = x.Done, uint64(len(x.Group))
 	x.Refusal, x.Refused, x.Stalled = "", false, nil
 }

@@ -163,7 +163,7 @@ func Load(rec record.Records) (*State, error) {
 	each(receipts.AdoptionKey, s.steps.Adoption.Load)
 	each(loops.OpenStepPrefix, s.steps.Load)
 	each(loops.StepTotalsKey, s.steps.LoadTotals)
-	each(loops.JournalExpiryPrefix, s.steps.Journals.LoadExpiry)
+	each(loops.LoopHistoryExpiryPrefix, s.steps.LoopHistories.LoadExpiry)
 	each("j/", s.loadJob)
 	each(active.LinkPrefix, s.Pipelines.Load)
 	each(removalPrefix, s.removals.Load)
@@ -260,7 +260,7 @@ func emptyState(rec record.Records) *State {
 	}
 	s.health.Machines = workers.Machines{Workers: &s.workers, Level: &s.Level, Marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.Files = &s.blobs.Files
-	s.steps.Journals = loops.JournalStore{Rec: rec, Files: &s.blobs.Files}
+	s.steps.LoopHistories = loops.LoopHistoryStore{Rec: rec, Files: &s.blobs.Files}
 	s.memory.Backlogs.ByKey = map[record.OwnerKey]*record.BacklogOwner{}
 	s.Pipelines = active.Pipelines{Rec: rec, Tasks: s.tasks, Jobs: &s.jobs, Holds: map[string]int{}}
 	live := active.LiveWork{Tasks: s.tasks, Jobs: &s.jobs, Pipelines: &s.Pipelines, Unfolded: s.unfolded, Folds: s.live.Folds,

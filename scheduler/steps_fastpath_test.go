@@ -91,7 +91,7 @@ func noteOf(round, position uint64, isPart bool, o *api.Outcome) record.FastPath
 func (s *storeIntervalScene) wantOutput(token *record.Token, want string) {
 	s.t.Helper()
 	var got []string
-	for _, e := range s.state.Journal("l", token, record.JournalQuery{Output: true}).Output {
+	for _, e := range s.state.LoopHistory("l", token, record.LoopHistoryQuery{Output: true}).Output {
 		got = append(got, fmt.Sprint(e.Round, e.Scope.Namespace, ":", e.Text))
 	}
 	if strings.Join(got, " ") != want {
@@ -476,7 +476,7 @@ func TestRestoredFarmRepeatsTheRoundsOfAFastPath(t *testing.T) {
 	s.wantLosses(1, "was lost")
 }
 
-func TestNotesOfAFastPathReachTheJournalOnce(t *testing.T) {
+func TestNotesOfAFastPathReachTheLoopHistoryOnce(t *testing.T) {
 	s := newFastPathScene(t)
 	loop := intervalLoop(9, false)
 	loop.Task.Options = &record.TaskOptions{Queue: "sim"}
@@ -490,7 +490,7 @@ func TestNotesOfAFastPathReachTheJournalOnce(t *testing.T) {
 	s.do(c)
 	s.refused(c, record.Duplicate, "")
 	s.wantOutput(nil, "2c0:a 3c0:b")
-	j := s.state.Journal("l", nil, record.JournalQuery{Series: true})
+	j := s.state.LoopHistory("l", nil, record.LoopHistoryQuery{Series: true})
 	if fmt.Sprint(j.SeriesRounds, j.SeriesValues) != "[2 3] [2 3]" || len(j.Warnings) != 1 {
 		t.Errorf("the journal is %+v", j)
 	}
@@ -498,7 +498,7 @@ func TestNotesOfAFastPathReachTheJournalOnce(t *testing.T) {
 	// The messages have the default queue, like their tasks would.
 	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: []string{"sim"}}}
 	s.wantOutput(token, "2c0:a")
-	if got := s.state.steps.Journals.Find(s.state.steps.Open["l"].Serial).Value.Scope; !strings.Contains(got, "sim") {
+	if got := s.state.steps.LoopHistories.Find(s.state.steps.Open["l"].Serial).Value.Scope; !strings.Contains(got, "sim") {
 		t.Errorf("the value has the scope %q", got)
 	}
 }
@@ -515,7 +515,7 @@ func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 		}
 		s.do(c)
 		s.wantOutput(nil, want)
-		if j := s.state.Journal("l", nil, record.JournalQuery{}); j.Value != "9" {
+		if j := s.state.LoopHistory("l", nil, record.LoopHistoryQuery{}); j.Value != "9" {
 			t.Errorf("the value is %q", j.Value)
 		}
 	}
@@ -524,7 +524,7 @@ func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
 func TestFullSuperstepIsExplained(t *testing.T) {
 	s := newFastPath(t)
 	s.endFastPath(9, record.FastPathEnd{IsFull: true})
-	if list := s.state.Journal("l", nil, record.JournalQuery{}).Warnings; len(list) != 1 || list[0].Text != loops.FullSuperstepNotice {
+	if list := s.state.LoopHistory("l", nil, record.LoopHistoryQuery{}).Warnings; len(list) != 1 || list[0].Text != loops.FullSuperstepNotice {
 		t.Errorf("the warnings are %+v", list)
 	}
 }

@@ -46,7 +46,7 @@ func TestRetryOfALoop(t *testing.T) {
 }
 
 func TestRetryOfALoopNeedsItsTokenAndProgram(t *testing.T) {
-	s := newJournalScene(t, since.LoopJournals, 3, 1)
+	s := newLoopHistoryScene(t, since.LoopHistories, 3, 1)
 	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.runHeads()
 	s.state.steps.Open["l"].By = "ann"

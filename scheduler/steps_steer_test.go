@@ -67,7 +67,7 @@ func (s *storeIntervalScene) wantAllLogs(want string) {
 func (s *storeIntervalScene) wantSteering(want ...string) {
 	s.t.Helper()
 	var got []string
-	for _, e := range s.journal().Warnings {
+	for _, e := range s.loopHistory().Warnings {
 		got = append(got, e.Text)
 	}
 	if !slices.Equal(got, want) {

@@ -70,7 +70,7 @@ func newLoop(x *api.Step) *Loop {
 		l.FailedRound = int(cmp.Or(x.FailedRound, x.Done+1))
 	}
 	l.readStores(x)
-	l.readJournalFields(x)
+	l.readLoopHistoryFields(x)
 	for _, t := range x.Failed {
 		l.Failed = append(l.Failed, failureOf("task", t))
 	}

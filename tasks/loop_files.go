@@ -31,8 +31,8 @@ type LoopFiles struct {
 	sizes   map[string]map[string]int64 // of the written files, by namespace and name
 	last    uint64                      // round that saveLastRound has written completely
 
-	journal      []byte              // LoopJournal.id, to which next belongs
-	memo         *deliver.RoundsMemo // for that journal; nil if it has no ID
+	loopHistory  []byte              // LoopJournal.id, to which next belongs
+	memo         *deliver.RoundsMemo // for that loop history; nil if it has no ID
 	gaveWayRound uint64              // the folder lacks files up to this round, because they have given way
 	earlierRound uint64              // files up to this round have given way, but an earlier download has written them
 	conflict     error               // the first ErrFileConflict
@@ -122,7 +122,8 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 			f.memo.Record(first, f.next)
 		}
 		f.reportReceived(ctx, x.Journal)
-		// If the level has risen in the last round, the journal has only the parts that ended later.
+		// If the level has risen in the last round, the loop history has only the parts that ended
+		// later.
 		mayLackLastRound := x.FilesLostRound > 0 && x.FilesLostRound+1 >= x.Done
 		switch isGone := errors.Is(err, chunk.ErrMismatch); {
 		case isGone && asksAgain: // the files may have given way meanwhile
@@ -142,11 +143,11 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 
 // examineGap finds out whether the folder has once received the files that have given way up to a round.
 func (f *LoopFiles) examineGap(ctx context.Context, round uint64) error {
-	x, err := f.c.readJournal(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.memo.Next(), KnowsGaveWay: true})
+	x, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.memo.Next(), KnowsGaveWay: true})
 	if err != nil {
 		return err
 	}
-	if page := x.GetJournal(); page.GetGaveWay() || !slices.Equal(page.GetId(), f.journal) {
+	if page := x.GetJournal(); page.GetGaveWay() || !slices.Equal(page.GetId(), f.loopHistory) {
 		f.miss(round)
 	} else {
 		f.earlierRound = round
@@ -160,15 +161,15 @@ func (f *LoopFiles) miss(round uint64) {
 	f.MissingRound = max(f.MissingRound, int(round))
 }
 
-// readPage returns the loop with the next bundles. A new journal numbers its bundles anew.
+// readPage returns the loop with the next bundles. A new loop history numbers its bundles anew.
 func (f *LoopFiles) readPage(ctx context.Context) (*api.Step, error) {
-	x, err := f.c.readJournal(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.next, KnowsGaveWay: true})
+	x, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.next, KnowsGaveWay: true})
 	id := x.GetJournal().GetId()
-	if len(id) == 0 || slices.Equal(id, f.journal) {
+	if len(id) == 0 || slices.Equal(id, f.loopHistory) {
 		return x, err
 	}
-	hadOther := len(f.journal) > 0
-	f.journal, f.earlierRound = id, 0
+	hadOther := len(f.loopHistory) > 0
+	f.loopHistory, f.earlierRound = id, 0
 	f.memo = deliver.NewRoundsMemo(f.dir, fmt.Sprintf("%s %x %t", f.c.conn.Cluster(), id, f.Flat))
 	if hadOther && f.next > 0 {
 		f.next = 0

@@ -31,7 +31,7 @@
 //	0.7-wal.tar.gz        the same with a deployment for amd64, timers and changed types
 //	0.8-wal.tar.gz        a killed node with a service for amd64, replies, named timers and steps
 //	0.9-wal.tar.gz        a killed node with loops, recorded steps, far timers, reads and yielded batches
-//	0.10-wal.tar.gz       killed nodes with store intervals, journals, named setups, kept failures and a pause
+//	0.10-wal.tar.gz       killed nodes with store intervals, loop histories, named setups, kept failures and a pause
 //	0.11-wal.tar.gz       a killed node with a fast-path run, jobs that take turns, removed IDs and a schedule
 //	*-plain.backup        a backup of the farm of each release from 0.3 on; that of 0.9 also has the
 //	                      chunks of the folder, with an executable for amd64

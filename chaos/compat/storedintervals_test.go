@@ -94,7 +94,7 @@ func checkStoredLab(t *testing.T, stopped *dev) {
 	t.Run("on the same day", func(t *testing.T) {
 		farm := stopped.startFolder(t, "n1")
 		checkStoredIntervals(t, farm)
-		checkStoredJournals(t, farm)
+		checkStoredLoopHistories(t, farm)
 		checkStoredValuesOfAToken(t, farm)
 		checkRetryOfAForeignLoop(t, farm)
 		checkStoredScript(t, farm)
@@ -160,8 +160,8 @@ func checkPrintedRounds(t *testing.T, farm *dev, id string, rounds int) {
 	}
 }
 
-// checkStoredJournals checks what loops have kept of their rounds, and then continues one.
-func checkStoredJournals(t *testing.T, farm *dev) {
+// checkStoredLoopHistories checks what loops have kept of their rounds, and then continues one.
+func checkStoredLoopHistories(t *testing.T, farm *dev) {
 	checkPrintedRounds(t, farm, "finished", 6)
 	farm.mustMention(t, args{"logs", "-o", "{{.note}}", "dropped"}, "true")
 	farm.mustMention(t, args{"task", "show", "-o", "{{.warnings}}", "finished"}, "round 2, finished2", "too warm")

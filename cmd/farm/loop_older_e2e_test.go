@@ -39,8 +39,9 @@ func (p *fakeParts) Get(context.Context, *api.GetParts) (*api.PartsFound, error)
 	return found, nil
 }
 
-// A loop that has ended below feature level 10 has no journal, but its last round has its files.
-func TestLoopWithoutAJournalDeliversItsLastRound(t *testing.T) {
+// A loop that has ended below feature level 10 has no loop history, but its last round has its
+// files.
+func TestLoopWithoutAHistoryDeliversItsLastRound(t *testing.T) {
 	source := filepath.Join(t.TempDir(), "model")
 	if err := os.WriteFile(source, []byte("10"), 0o600); err != nil {
 		t.Fatal(err)

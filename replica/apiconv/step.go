@@ -122,7 +122,7 @@ func showStep(q *api.GetStep, by string) View {
 		if v.Problem == "" { // not in listLoops, because the status reports such tasks by their queue
 			v.Problem = s.LoopWaitsFor(v.Id, token)
 		}
-		addJournal(v, s, token, q.GetJournal())
+		addLoopHistory(v, s, token, q.GetJournal())
 		if v.Journal.GetGaveWay() && !q.GetJournal().GetKnowsGaveWay() { // the client would succeed with fewer files
 			return Failure(api.Code_NOT_FOUND, "%s; a newer client can write the later files", warning.FilesGaveWay(id, v.FilesGaveWayRound))
 		}

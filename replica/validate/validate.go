@@ -86,8 +86,8 @@ func changeOfExisting(c record.Command) *Refusal {
 	case *record.RemoveTask:
 		return reference("task", c.ID)
 	case *record.ReceiveFiles:
-		if len(c.Journal) > record.MaxIDBytes {
-			return invalid("the ID of the journal has %d bytes; the limit is %d", len(c.Journal), record.MaxIDBytes)
+		if len(c.LoopHistory) > record.MaxIDBytes {
+			return invalid("the ID of the journal has %d bytes; the limit is %d", len(c.LoopHistory), record.MaxIDBytes)
 		}
 		return reference("loop", c.Loop)
 	case *record.ChangeStep:

@@ -765,7 +765,7 @@ func readPlain(t byte, r *wire.Reader) Command {
 	case cmdDetach:
 		return &Detach{ID: r.String()}
 	case cmdReceiveFiles:
-		return &ReceiveFiles{Loop: r.String(), Journal: r.String(), NextBundle: r.Uint()}
+		return &ReceiveFiles{Loop: r.String(), LoopHistory: r.String(), NextBundle: r.Uint()}
 	case cmdFreeFiles:
 		return &FreeFiles{Bytes: r.Uint()}
 	case cmdAdoptWork:

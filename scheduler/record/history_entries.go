@@ -33,7 +33,7 @@ const (
 // maxNamesHash is the greatest length of OutcomeParts.FileNames.
 const maxNamesHash = 32
 
-// OutcomeParts has the fields of an outcome that a journal uses. They share its memory.
+// OutcomeParts has the fields of an outcome that a loop history uses. They share its memory.
 type OutcomeParts struct {
 	Value                []byte // JSON, or a text for people if JSON cannot represent the value
 	Stdout, Stderr       []byte
@@ -104,7 +104,7 @@ func (o *OutcomeParts) HasText() bool {
 }
 
 // Warnings returns the warnings of an outcome, as copies of an entry that names their task.
-func (o *OutcomeParts) Warnings(from JournalEntry, isPart bool) (list []JournalEntry) {
+func (o *OutcomeParts) Warnings(from LoopHistoryEntry, isPart bool) (list []LoopHistoryEntry) {
 	add := func(kind string, text []byte) {
 		if len(text) > 0 {
 			from.Kind, from.Text = kind, ClipText(text, maxWarningBytes)
@@ -133,12 +133,12 @@ func ClipText(text []byte, limit int) string {
 	return string(bytes.ToValidUTF8(text[:limit], nil)) + "…"
 }
 
-// Limits of the texts in a journal.
+// Limits of the texts in a loop history.
 const (
-	MaxJournalOutput  = 2 << 20 // bytes of the entries of output; the oldest ones make space
-	EntryOverhead     = 128     // bytes that each entry counts besides its record
-	MaxWarningsOfKind = 8
-	maxWarningBytes   = 500
+	MaxLoopHistoryOutput = 2 << 20 // bytes of the entries of output; the oldest ones make space
+	EntryOverhead        = 128     // bytes that each entry counts besides its record
+	MaxWarningsOfKind    = 8
+	maxWarningBytes      = 500
 )
 
 // Kinds of entries. LoopEntry in internal/api/farm.proto describes them.
@@ -155,28 +155,28 @@ const (
 	EntryMoreWarnings       = "more"
 )
 
-// JournalEntry is a piece of a loop's output, or one of its warnings.
-type JournalEntry struct {
+// LoopHistoryEntry is a piece of a loop's output, or one of its warnings.
+type LoopHistoryEntry struct {
 	Round uint64
 	Kind  string // as in api.LoopEntry
 	Text  string
 	Scope Scope // of the task; zero for a note of farm
 }
 
-func (e *JournalEntry) Append(b []byte) []byte {
+func (e *LoopHistoryEntry) Append(b []byte) []byte {
 	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, e.Round), e.Kind), e.Text)
 	return e.Scope.AppendKey(b)
 }
 
 // Repeats reports whether a warning adds nothing to an earlier one. One discarded file stands for all.
-func (e *JournalEntry) Repeats(earlier JournalEntry) bool {
+func (e *LoopHistoryEntry) Repeats(earlier LoopHistoryEntry) bool {
 	namesExample := e.Kind == entryDiscarded || e.Kind == entryDiscardedByMessage
 	return e.Kind == earlier.Kind && (namesExample || e.Text == earlier.Text)
 }
 
-// JournalBundle has the files that a part or message of a loop has created.
-type JournalBundle struct {
-	Number    uint64 // for JournalQuery.FromBundle; only a query sets it
+// LoopHistoryBundle has the files that a part or message of a loop has created.
+type LoopHistoryBundle struct {
+	Number    uint64 // for LoopHistoryQuery.FromBundle; only a query sets it
 	Round     uint64
 	Namespace string
 	Files     chunk.Manifest
@@ -185,40 +185,40 @@ type JournalBundle struct {
 	Created   int64  // log time; 0 below the level YieldingFiles
 }
 
-// JournalQuery chooses the lists of a Journal.
-type JournalQuery struct {
+// LoopHistoryQuery chooses the lists of a LoopHistory.
+type LoopHistoryQuery struct {
 	Output, Series, Files bool
 	FromEntry, FromBundle uint64 // NextEntry and NextBundle of an earlier answer
 	LastEntries           uint64 // unless it is 0, the output begins with at most so many entries
 }
 
-// Journal has the output, warnings, values and files of a loop's rounds.
-type Journal struct {
+// LoopHistory has the output, warnings, values and files of a loop's rounds.
+type LoopHistory struct {
 	Value      string // newest value of the first namespace's part that the token sees; JSON unless it is cut or has no JSON
 	ValueRound uint64 // 0 if there is no value
-	Warnings   []JournalEntry
+	Warnings   []LoopHistoryEntry
 	FileBytes  uint64
 	LostRound  uint64 // files of the rounds up to this one can be missing
-	BeginsLate bool   // the first rounds have run below the level, or their journal has expired
+	BeginsLate bool   // the first rounds have run below the level, or their history has expired
 
-	Output                []JournalEntry
+	Output                []LoopHistoryEntry
 	FirstEntry, NextEntry uint64 // numbers of the first entry that was read, and of the one after the last
 	MoreOutput            bool
 
 	SeriesRounds []uint64
 	SeriesValues []string // numbers in JSON
 
-	Bundles     []*JournalBundle // of stored rounds, the oldest first
+	Bundles     []*LoopHistoryBundle // of stored rounds, the oldest first
 	NextBundle  uint64
 	MoreBundles bool
 	LacksFiles  bool // files that the query has asked for can be missing
 
-	Space JournalSpace
+	Space LoopHistorySpace
 }
 
 // HidesEntry reports whether an entry stems from a task beyond the patterns of a token, which can be
 // nil. The messages of a loop can leave its group.
-func (t *Token) HidesEntry(e JournalEntry) bool {
+func (t *Token) HidesEntry(e LoopHistoryEntry) bool {
 	isNote := e.Kind == EntryDropped || e.Kind == EntryMoreWarnings || e.Kind == EntryChanged
 	return t.HasPatterns() && !isNote && !t.Sees(e.Scope)
 }

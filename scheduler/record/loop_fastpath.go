@@ -99,7 +99,8 @@ type AdvanceFastPath struct {
 	Lost string       // the cause for which the store interval is lost, or empty
 }
 
-// FastPathNote is the outcome of a member's calls in one superstep, as far as the journal keeps it.
+// FastPathNote is the outcome of a member's calls in one superstep, as far as the loop history
+// keeps it.
 type FastPathNote struct {
 	Round, Position uint64
 	IsPart          bool

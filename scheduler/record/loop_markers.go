@@ -100,9 +100,10 @@ func (c *Delta) OutcomeOf(key string) (it *Item, changes bool) {
 	return nil, isDeleted
 }
 
-// IsSteeredBy reports whether a change in a running or failed loop is meant for its later rounds. The journal has such
-// a change, and the mark does not. The setup of a script that starts again is no steering. After a failure that setup
-// has often been edited, so each change of the loop's own variables counts then.
+// IsSteeredBy reports whether a change in a running or failed loop is meant for its later rounds.
+// The loop history has such a change, and the mark does not. The setup of a script that starts
+// again is no steering. After a failure that setup has often been edited, so each change of the
+// loop's own variables counts then.
 func (m *LoopMark) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
 	repeatsSetup := func(v MarkedVariable) bool {
 		it, changes := c.OutcomeOf(v.Key)

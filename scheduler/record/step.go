@@ -17,14 +17,14 @@ import (
 
 // ReceiveFiles records that a client has written the files of a loop. It needs feature level 11.
 type ReceiveFiles struct {
-	Loop       string
-	Journal    string // JournalSpace.ID, because another loop may have taken the ID meanwhile
-	NextBundle uint64 // the client has all bundles below this number
+	Loop        string
+	LoopHistory string // LoopHistorySpace.ID, because another loop may have taken the ID meanwhile
+	NextBundle  uint64 // the client has all bundles below this number
 }
 
 // AppendTo implements Command.
 func (c *ReceiveFiles) AppendTo(b []byte) []byte {
-	b = wire.AppendString(wire.AppendString(append(b, cmdReceiveFiles), c.Loop), c.Journal)
+	b = wire.AppendString(wire.AppendString(append(b, cmdReceiveFiles), c.Loop), c.LoopHistory)
 	return wire.AppendUint(b, c.NextBundle)
 }
 
@@ -43,8 +43,8 @@ func (t *Task) HasValueOrOutput() bool {
 	return t.LargeResult != nil || len(o.Value) > 0 || len(o.Stdout) > 0
 }
 
-// JournalSpace describes the received files of a journal.
-type JournalSpace struct {
+// LoopHistorySpace describes the received files of a loop history.
+type LoopHistorySpace struct {
 	ID           string // for ReceiveFiles; empty below feature level 11
 	Received     uint64 // the greatest ReceiveFiles.NextBundle so far
 	GaveWayRound uint64 // files of the rounds up to this one have given way

@@ -366,9 +366,9 @@ const (
 	// StoredIntervals is the level from which a loop can store its variables only now and then. See
 	// scheduler/loop_interval.go.
 	StoredIntervals = 10
-	// LoopJournals is the level from which a loop keeps output, warnings, values and files of its
+	// LoopHistories is the level from which a loop keeps output, warnings, values and files of its
 	// earlier rounds. See loops/history.go.
-	LoopJournals = 10
+	LoopHistories = 10
 	// KeptFailures is the level from which a job keeps the records of its removed failures, and from
 	// which a replaced task is not parked. See record/job_end.go.
 	KeptFailures = 10
@@ -402,7 +402,8 @@ const (
 	// LastingArguments is the level from which a loop remembers its --store-every even if no store
 	// interval has begun. Only the leader of release 0.11 reads that, so LentToMessages ends it.
 	LastingArguments = 11
-	// ScopedValues is the level from which a journal records the scope of each value. See loops/history_entries.go.
+	// ScopedValues is the level from which a loop history records the scope of each value. See
+	// loops/history_entries.go.
 	ScopedValues = 11
 	// YieldingFiles is the level from which the received files of loops give way on full disks, and from
 	// which the removal of a loop includes its last parts with files. See retention/history.go.

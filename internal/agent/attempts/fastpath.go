@@ -25,7 +25,7 @@ import (
 //	fastpath_message.go    which messages can pass outside the log
 //	fastpath_flood.go      the limits on the direct messages of a superstep
 //	fastpath_files.go      the files of direct messages
-//	fastpath_note.go       output and values for the journal
+//	fastpath_note.go       output and values for the loop history
 //	fastpath_report.go     the task that brings the last round back into the log
 
 // fastPaths is the part of a Tracker that runs the fast path.

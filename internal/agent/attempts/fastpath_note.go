@@ -6,17 +6,18 @@ import (
 	"farm/internal/api"
 )
 
-// The journal of a loop wants the output of each call exactly once. So each call with text has a
+// The history of a loop wants the output of each call exactly once. So each call with text has a
 // note. Usually the answer of the superstep brings it. If the leader has ended the fast-path run
 // without that answer, the reporting task does.
 
 const (
-	// maxNoteBytes limits the notes of one member in one superstep. A journal keeps no more output
-	// than that.
+	// maxNoteBytes limits the notes of one member in one superstep. A loop history keeps no more
+	// output than that.
 	maxNoteBytes = 2 << 20
 	// maxReportedNoteBytes limits the notes in a report, which must fit into an entry of the log.
 	maxReportedNoteBytes = 512 << 10
-	// maxNotedValue is one byte more than a journal keeps of a value, so the journal sees that it must cut.
+	// maxNotedValue is one byte more than a loop history keeps of a value, so the history sees that
+	// it must cut.
 	maxNotedValue = 101
 )
 
@@ -31,7 +32,7 @@ func hasText(o *api.Outcome) bool {
 	return len(o.GetStdout())+len(o.GetStderr())+len(o.GetNotice())+len(o.GetDiscarded()) > 0
 }
 
-// add adds the outcome of a call, which can be nil, if the journal wants a part of it.
+// add adds the outcome of a call, which can be nil, if the loop history wants a part of it.
 func (n *notes) add(o *api.Outcome, withValue bool) {
 	withValue = withValue && len(o.GetValue())+len(o.GetValueShown()) > 0
 	if !withValue && !hasText(o) {

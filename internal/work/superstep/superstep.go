@@ -131,7 +131,7 @@ const (
 // EndsSuperstep reports whether no further superstep can run in the fast-path run.
 func (e Exit) EndsSuperstep() bool { return e >= FullSuperstep }
 
-// Note is the outcome of a member's calls in one superstep, as far as the journal of the loop keeps
+// Note is the outcome of a member's calls in one superstep, as far as the history of the loop keeps
 // it.
 type Note struct {
 	Position int

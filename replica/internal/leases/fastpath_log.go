@@ -10,8 +10,8 @@ import (
 )
 
 // A fast-path run has at most one command on its way, and repeats that command after an error. So
-// its notes reach the journal once and in order, and before the end. If the log is slower than the
-// output of the calls, the next superstep waits.
+// its notes reach the loop history once and in order, and before the end. If the log is slower than
+// the output of the calls, the next superstep waits.
 
 const (
 	// tellEvery is the time after which the log learns the round, the output and the values of a

@@ -156,10 +156,10 @@ func noteWith(text string) superstep.Note {
 	return superstep.Note{Outcome: outcome}
 }
 
-// output returns the first letter of each entry in the journal.
+// output returns the first letter of each entry in the loop history.
 func (s *fastPathScene) output() (text string) {
-	for q := (record.JournalQuery{Output: true}); ; {
-		j := s.s.Journal("l", nil, q)
+	for q := (record.LoopHistoryQuery{Output: true}); ; {
+		j := s.s.LoopHistory("l", nil, q)
 		for _, e := range j.Output {
 			text += fmt.Sprintf("%.1s", e.Text)
 		}

@@ -262,7 +262,7 @@ func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Mom
 	l.Counts.FastPathRounds += c.Round - x.Round
 	l.Counts.FastPathMessages += c.DirectMessages
 	x.Round = c.Round
-	l.journalNotes(x, c.Notes, at.Level)
+	l.loopHistoryNotes(x, c.Notes, at.Level)
 	l.Changed(x, at.Now)
 }
 
@@ -279,14 +279,14 @@ func (l *Store) endFastPath(x *Step, end *record.FastPathEnd, at record.Moment) 
 	h.Pace.Since = max(at.Now-end.Elapsed, 1)
 	x.resetRound()
 	if end.IsFull {
-		l.journalNotice(x, FullSuperstepNotice, at.Level)
+		l.loopHistoryNotice(x, FullSuperstepNotice, at.Level)
 	}
 }
 
-// journalNotice gives the user of a loop a warning of farm.
-func (l *Store) journalNotice(x *Step, text string, level uint64) {
-	j := l.Journals.Of(x, level)
-	j.addWarnings([]record.JournalEntry{{Round: x.Round, Kind: record.EntryNotice, Text: text, Scope: x.scopeOfCall(0, true)}})
+// loopHistoryNotice gives the user of a loop a warning of farm.
+func (l *Store) loopHistoryNotice(x *Step, text string, level uint64) {
+	j := l.LoopHistories.Of(x, level)
+	j.addWarnings([]record.LoopHistoryEntry{{Round: x.Round, Kind: record.EntryNotice, Text: text, Scope: x.scopeOfCall(0, true)}})
 	j.Save()
 }
 
@@ -295,17 +295,17 @@ func (x *Step) scopeOfCall(position uint64, isPart bool) record.Scope {
 	return record.ScopeOf(x.By, record.Run, x.Group[position], x.CallOptions(isPart))
 }
 
-// journalNotes is like JournalReport for the calls of a fast-path run.
-func (l *Store) journalNotes(x *Step, notes []record.FastPathNote, level uint64) {
+// loopHistoryNotes is like LoopHistoryReport for the calls of a fast-path run.
+func (l *Store) loopHistoryNotes(x *Step, notes []record.FastPathNote, level uint64) {
 	if len(notes) == 0 {
 		return
 	}
-	j := l.Journals.Of(x, level)
+	j := l.LoopHistories.Of(x, level)
 	valueScope := string(x.scopeOfCall(0, true).AppendKey(nil))
 	for _, n := range notes {
 		o := record.ReadOutcome(n.Outcome)
 		if o.HasText() {
-			from := record.JournalEntry{Round: n.Round, Scope: x.scopeOfCall(n.Position, n.IsPart)}
+			from := record.LoopHistoryEntry{Round: n.Round, Scope: x.scopeOfCall(n.Position, n.IsPart)}
 			j.addOutput(from, &o)
 			j.addWarnings(o.Warnings(from, n.IsPart))
 		}

@@ -10,8 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-func readJournalEntry(r *wire.Reader) record.JournalEntry {
-	return record.JournalEntry{Round: r.Uint(), Kind: r.String(), Text: r.String(), Scope: readScopeKey(r)}
+func readLoopHistoryEntry(r *wire.Reader) record.LoopHistoryEntry {
+	return record.LoopHistoryEntry{Round: r.Uint(), Kind: r.String(), Text: r.String(), Scope: readScopeKey(r)}
 }
 
 // readScopeKey is the opposite of Scope.AppendKey.
@@ -20,7 +20,7 @@ func readScopeKey(r *wire.Reader) record.Scope {
 }
 
 // addOutput adds the output of a task, as copies of an entry that names the task.
-func (j *Journal) addOutput(from record.JournalEntry, o *record.OutcomeParts) {
+func (j *LoopHistory) addOutput(from record.LoopHistoryEntry, o *record.OutcomeParts) {
 	add := func(kind string, text []byte) {
 		from.Kind, from.Text = kind, string(text)
 		j.addEntry(from)
@@ -36,13 +36,13 @@ func (j *Journal) addOutput(from record.JournalEntry, o *record.OutcomeParts) {
 	}
 }
 
-func (j *Journal) addEntry(e record.JournalEntry) {
+func (j *LoopHistory) addEntry(e record.LoopHistoryEntry) {
 	b := e.Append([]byte{record.RecordVersion})
-	j.rec.Put(j.numberedKey(journalOutputPrefix, j.nextEntry), b)
+	j.rec.Put(j.numberedKey(loopHistoryOutputPrefix, j.nextEntry), b)
 	j.nextEntry++
 	j.OutputBytes += uint64(len(b)) + record.EntryOverhead
-	for j.OutputBytes > record.MaxJournalOutput {
-		oldest := j.numberedKey(journalOutputPrefix, j.firstEntry)
+	for j.OutputBytes > record.MaxLoopHistoryOutput {
+		oldest := j.numberedKey(loopHistoryOutputPrefix, j.firstEntry)
 		j.OutputBytes -= uint64(len(j.rec.Get(oldest))) + record.EntryOverhead
 		j.rec.Delete(oldest)
 		j.firstEntry++
@@ -50,34 +50,34 @@ func (j *Journal) addEntry(e record.JournalEntry) {
 }
 
 // Warnings returns the warnings in the order of their arrival.
-func (j *Journal) Warnings() (list []record.JournalEntry) {
-	b := j.rec.Get(j.key(journalWarningPrefix))
+func (j *LoopHistory) Warnings() (list []record.LoopHistoryEntry) {
+	b := j.rec.Get(j.key(loopHistoryWarningPrefix))
 	if b == nil {
 		return nil
 	}
-	readJournalRecord(b, func(r *wire.Reader) {
+	readLoopHistoryRecord(b, func(r *wire.Reader) {
 		for range r.Count() {
-			list = append(list, readJournalEntry(r))
+			list = append(list, readLoopHistoryEntry(r))
 		}
 	})
 	return list
 }
 
-func (j *Journal) setWarnings(list []record.JournalEntry) {
+func (j *LoopHistory) setWarnings(list []record.LoopHistoryEntry) {
 	if len(list) == 0 {
-		j.rec.Delete(j.key(journalWarningPrefix))
+		j.rec.Delete(j.key(loopHistoryWarningPrefix))
 		return
 	}
 	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(list)))
 	for i := range list {
 		b = list[i].Append(b)
 	}
-	j.rec.Put(j.key(journalWarningPrefix), b)
+	j.rec.Put(j.key(loopHistoryWarningPrefix), b)
 }
 
 // addWarnings keeps the first occurrence of each warning, because most of them repeat in every
 // round. Each kind has its own limit, so the warnings that the code prints displace none of farm's.
-func (j *Journal) addWarnings(added []record.JournalEntry) {
+func (j *LoopHistory) addWarnings(added []record.LoopHistoryEntry) {
 	if len(added) == 0 {
 		return
 	}
@@ -85,7 +85,7 @@ func (j *Journal) addWarnings(added []record.JournalEntry) {
 	before := len(list)
 	for _, w := range added {
 		if !slices.ContainsFunc(list, w.Repeats) && CountKind(list, w.Kind) == record.MaxWarningsOfKind {
-			w = record.JournalEntry{Round: w.Round, Kind: record.EntryMoreWarnings}
+			w = record.LoopHistoryEntry{Round: w.Round, Kind: record.EntryMoreWarnings}
 		}
 		if !slices.ContainsFunc(list, w.Repeats) {
 			list = append(list, w)
@@ -96,7 +96,7 @@ func (j *Journal) addWarnings(added []record.JournalEntry) {
 	}
 }
 
-func CountKind(list []record.JournalEntry, kind string) (n int) {
+func CountKind(list []record.LoopHistoryEntry, kind string) (n int) {
 	for i := range list {
 		if list[i].Kind == kind {
 			n++
@@ -105,14 +105,14 @@ func CountKind(list []record.JournalEntry, kind string) (n int) {
 	return n
 }
 
-func (j *Journal) dropWarnings(stored uint64) {
-	j.setWarnings(slices.DeleteFunc(j.Warnings(), func(w record.JournalEntry) bool { return w.Round > stored }))
+func (j *LoopHistory) dropWarnings(stored uint64) {
+	j.setWarnings(slices.DeleteFunc(j.Warnings(), func(w record.LoopHistoryEntry) bool { return w.Round > stored }))
 }
 
-// A journal keeps the newest value of the first namespace's part, and a series of earlier values
-// that are numbers. The series has the rounds 1, 1+stride, 1+2*stride and so on. When it would
-// exceed MaxPoints, the stride doubles, and every second point goes. So after 1,000 rounds it has
-// all rounds, and after a million every 1,024th.
+// A loop history keeps the newest value of the first namespace's part, and a series of earlier
+// values that are numbers. The series has the rounds 1, 1+stride, 1+2*stride and so on. When it
+// would exceed MaxPoints, the stride doubles, and every second point goes. So after 1,000 rounds it
+// has all rounds, and after a million every 1,024th.
 
 const (
 	MaxPoints      = 1000
@@ -147,8 +147,8 @@ func readPoint(key string, record []byte) roundValue {
 }
 
 // series returns the points, and then the newest value if that is a further number.
-func (j *Journal) series() (list []roundValue) {
-	j.rec.Scan(j.key(journalValuePrefix), "", func(key string, record []byte) bool {
+func (j *LoopHistory) series() (list []roundValue) {
+	j.rec.Scan(j.key(loopHistoryValuePrefix), "", func(key string, record []byte) bool {
 		list = append(list, readPoint(key, record))
 		return true
 	})
@@ -174,51 +174,52 @@ func isNumber(value []byte) bool {
 	return hasStart && isDigit(value[len(value)-1]) && len(value) <= maxNumberBytes
 }
 
-func (j *Journal) hasPointFor(round uint64) bool { return (round-1)%j.stride == 0 }
+func (j *LoopHistory) hasPointFor(round uint64) bool { return (round-1)%j.stride == 0 }
 
 // AddValue records a value, which is not empty.
-func (j *Journal) AddValue(round uint64, value []byte, scope string) {
+func (j *LoopHistory) AddValue(round uint64, value []byte, scope string) {
 	for ; j.stride < strideFor(round); j.stride *= 2 {
 		for i := uint64(1); i < MaxPoints; i += 2 {
-			j.rec.Delete(j.numberedKey(journalValuePrefix, 1+i*j.stride))
+			j.rec.Delete(j.numberedKey(loopHistoryValuePrefix, 1+i*j.stride))
 		}
 	}
 	j.Value = roundValue{round: round, text: record.ClipText(value, maxValueBytes), Scope: scope}
 	if j.hasPointFor(round) && isNumber(value) {
-		j.rec.Put(j.numberedKey(journalValuePrefix, round), j.Value.pointRecord())
+		j.rec.Put(j.numberedKey(loopHistoryValuePrefix, round), j.Value.pointRecord())
 	}
 }
 
 // dropValues forgets the values after the stored round.
-func (j *Journal) dropValues(stored uint64) {
+func (j *LoopHistory) dropValues(stored uint64) {
 	pointsKept := (stored + j.stride - 1) / j.stride
 	for round := 1 + pointsKept*j.stride; round <= j.Value.round; round += j.stride {
-		j.rec.Delete(j.numberedKey(journalValuePrefix, round))
+		j.rec.Delete(j.numberedKey(loopHistoryValuePrefix, round))
 	}
 	j.Value = j.storedValue
 }
 
-// A journal holds the bundle of each part or message that has created files. A client writes the bundles in
-// their order, and so gets the newest file of each name. The scheduler cannot look into a bundle, but
-// the worker reports a hash of its names. A bundle replaces the earlier one of its namespace with
-// the same names, so a checkpoint that each round writes again needs its space only once.
+// A loop history holds the bundle of each part or message that has created files. A client writes
+// the bundles in their order, and so gets the newest file of each name. The scheduler cannot look
+// into a bundle, but the worker reports a hash of its names. A bundle replaces the earlier one of
+// its namespace with the same names, so a checkpoint that each round writes again needs its space
+// only once.
 //
 // Beyond the limits, the oldest bundles go. A file is therefore the newest of its name or missing,
 // but never outdated.
 
 // Limits of the files of one loop. The files of its newest stored round stay in any case.
 const (
-	maxJournalFileBytes = 4 << 30
-	maxJournalBundles   = 100_000
+	maxLoopHistoryFileBytes = 4 << 30
+	maxLoopHistoryBundles   = 100_000
 	// fileReserve is the part of MaxFileBytes that earlier rounds leave to the files of other work.
 	fileReserve = record.MaxFileBytes / 4
 	// extraRemovals is the number of old bundles that a store can remove, besides one for each new bundle.
 	extraRemovals = 1024
 )
 
-func ReadBundleRecord(entry []byte) *record.JournalBundle {
-	b := &record.JournalBundle{}
-	readJournalRecord(entry, func(r *wire.Reader) {
+func ReadBundleRecord(entry []byte) *record.LoopHistoryBundle {
+	b := &record.LoopHistoryBundle{}
+	readLoopHistoryRecord(entry, func(r *wire.Reader) {
 		b.Round, b.Namespace, b.Loop, b.Names = r.Uint(), r.String(), r.String(), r.String()
 		b.Files = chunk.ReadManifest(r)
 		if len(r.Rest()) > 0 {
@@ -228,29 +229,29 @@ func ReadBundleRecord(entry []byte) *record.JournalBundle {
 	return b
 }
 
-func (j *Journal) Bundle(n uint64) *record.JournalBundle {
-	return ReadBundleRecord(j.rec.Get(j.numberedKey(JournalFilesPrefix, n)))
+func (j *LoopHistory) Bundle(n uint64) *record.LoopHistoryBundle {
+	return ReadBundleRecord(j.rec.Get(j.numberedKey(LoopHistoryFilesPrefix, n)))
 }
 
-func (j *Journal) namesKey(b *record.JournalBundle) string {
-	return string(wire.AppendString([]byte(j.key(journalNamesPrefix)), b.Names)) + b.Namespace
+func (j *LoopHistory) namesKey(b *record.LoopHistoryBundle) string {
+	return string(wire.AppendString([]byte(j.key(loopHistoryNamesPrefix)), b.Names)) + b.Namespace
 }
 
 // AddBundle holds the files of a round that is not stored yet.
-func (j *Journal) AddBundle(b *record.JournalBundle, byDefault bool) {
+func (j *LoopHistory) AddBundle(b *record.LoopHistoryBundle, byDefault bool) {
 	record := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, b.Round), b.Namespace)
 	record = wire.AppendString(wire.AppendString(record, b.Loop), b.Names)
 	record = b.Files.AppendTo(record)
 	if b.Created != 0 {
 		record = wire.AppendInt(record, b.Created)
 	}
-	j.rec.Put(j.numberedKey(JournalFilesPrefix, j.nextBundle), record)
+	j.rec.Put(j.numberedKey(LoopHistoryFilesPrefix, j.nextBundle), record)
 	j.Files.HoldCreated(&b.Files, byDefault)
 	j.nextBundle++
 }
 
 // StoreBundles lets the pending bundles up to a round count, and then applies the limits.
-func (j *Journal) StoreBundles(round uint64) {
+func (j *LoopHistory) StoreBundles(round uint64) {
 	removals := extraRemovals
 	for ; j.firstPending < j.nextBundle; j.firstPending++ {
 		b := j.Bundle(j.firstPending)
@@ -275,67 +276,67 @@ func (j *Journal) StoreBundles(round uint64) {
 }
 
 // replaceNamesake removes the bundle whose files all have a newer version in the bundle with number n.
-func (j *Journal) replaceNamesake(b *record.JournalBundle, n uint64) {
+func (j *LoopHistory) replaceNamesake(b *record.LoopHistoryBundle, n uint64) {
 	if b.Names == "" {
 		return
 	}
 	if record := j.rec.Get(j.namesKey(b)); record != nil {
 		var earlier uint64
-		readJournalRecord(record, func(r *wire.Reader) { earlier = r.Uint() })
+		readLoopHistoryRecord(record, func(r *wire.Reader) { earlier = r.Uint() })
 		j.RemoveStored(j.Bundle(earlier), earlier)
 	}
 	j.rec.Put(j.namesKey(b), wire.AppendUint([]byte{record.RecordVersion}, n))
 }
 
-func (j *Journal) hasTooManyFiles() bool {
+func (j *LoopHistory) hasTooManyFiles() bool {
 	isFarmCrowded := j.Files.WantedBytes() > record.MaxFileBytes-fileReserve
-	exceedsOwnLimit := j.FileBytes > maxJournalFileBytes || j.Bundles > maxJournalBundles
+	exceedsOwnLimit := j.FileBytes > maxLoopHistoryFileBytes || j.Bundles > maxLoopHistoryBundles
 	return j.Bundles > 0 && (exceedsOwnLimit || isFarmCrowded)
 }
 
-// OldestBundle returns the number of the oldest bundle. The journal must have one.
-func (j *Journal) OldestBundle() (n uint64) {
-	j.rec.Scan(j.key(JournalFilesPrefix), j.numberedKey(JournalFilesPrefix, max(j.lostBundles, j.GaveWay)), func(key string, _ []byte) bool {
+// OldestBundle returns the number of the oldest bundle. The loop history must have one.
+func (j *LoopHistory) OldestBundle() (n uint64) {
+	j.rec.Scan(j.key(LoopHistoryFilesPrefix), j.numberedKey(LoopHistoryFilesPrefix, max(j.lostBundles, j.GaveWay)), func(key string, _ []byte) bool {
 		n = numberInKey(key)
 		return false
 	})
 	return n
 }
 
-func (j *Journal) RemoveStored(b *record.JournalBundle, n uint64) {
-	j.rec.Delete(j.numberedKey(JournalFilesPrefix, n))
+func (j *LoopHistory) RemoveStored(b *record.LoopHistoryBundle, n uint64) {
+	j.rec.Delete(j.numberedKey(LoopHistoryFilesPrefix, n))
 	j.rec.Delete(j.namesKey(b))
 	j.Files.Release(&b.Files, 0)
 	j.Bundles--
 	j.FileBytes -= b.Files.Size
 }
 
-func (j *Journal) dropPendingBundles() {
+func (j *LoopHistory) dropPendingBundles() {
 	for ; j.firstPending < j.nextBundle; j.firstPending++ {
 		j.Files.Release(&j.Bundle(j.firstPending).Files, 0)
-		j.rec.Delete(j.numberedKey(JournalFilesPrefix, j.firstPending))
+		j.rec.Delete(j.numberedKey(LoopHistoryFilesPrefix, j.firstPending))
 	}
 }
 
-// maxJournalPage is the size in bytes at which a list of a Journal is cut off.
-const maxJournalPage = 512 << 10
+// maxLoopHistoryPage is the size in bytes at which a list of a LoopHistory is cut off.
+const maxLoopHistoryPage = 512 << 10
 
-func (j *Journal) ReadOutput(v *record.Journal, q record.JournalQuery) {
+func (j *LoopHistory) ReadOutput(v *record.LoopHistory, q record.LoopHistoryQuery) {
 	v.FirstEntry = min(max(q.FromEntry, j.firstEntry), j.nextEntry)
 	if q.LastEntries > 0 && j.nextEntry-v.FirstEntry > q.LastEntries {
 		v.FirstEntry = j.nextEntry - q.LastEntries
 	}
 	size := 0
-	for v.NextEntry = v.FirstEntry; v.NextEntry < j.nextEntry && size < maxJournalPage; v.NextEntry++ {
-		entry := j.rec.Get(j.numberedKey(journalOutputPrefix, v.NextEntry))
-		readJournalRecord(entry, func(r *wire.Reader) { v.Output = append(v.Output, readJournalEntry(r)) })
+	for v.NextEntry = v.FirstEntry; v.NextEntry < j.nextEntry && size < maxLoopHistoryPage; v.NextEntry++ {
+		entry := j.rec.Get(j.numberedKey(loopHistoryOutputPrefix, v.NextEntry))
+		readLoopHistoryRecord(entry, func(r *wire.Reader) { v.Output = append(v.Output, readLoopHistoryEntry(r)) })
 		size += len(entry) + record.EntryOverhead
 	}
 	v.MoreOutput = v.NextEntry < j.nextEntry
 }
 
 // ReadValues fills in the newest value that a filter passes, and if asked, the series.
-func (j *Journal) ReadValues(v *record.Journal, filter *ValueFilter, withSeries bool) {
+func (j *LoopHistory) ReadValues(v *record.LoopHistory, filter *ValueFilter, withSeries bool) {
 	newest := j.Value
 	hidesNewest := newest.round > 0 && filter.hides(newest)
 	var series []roundValue
@@ -357,16 +358,16 @@ func (j *Journal) ReadValues(v *record.Journal, filter *ValueFilter, withSeries 
 	}
 }
 
-func (j *Journal) ReadBundles(v *record.Journal, from uint64) {
+func (j *LoopHistory) ReadBundles(v *record.LoopHistory, from uint64) {
 	v.LacksFiles = from < j.lostBundles || (from == 0 && j.LostRound > 0)
 	v.NextBundle = j.firstPending
 	size := 0
-	j.rec.Scan(j.key(JournalFilesPrefix), j.numberedKey(JournalFilesPrefix, from), func(key string, entry []byte) bool {
+	j.rec.Scan(j.key(LoopHistoryFilesPrefix), j.numberedKey(LoopHistoryFilesPrefix, from), func(key string, entry []byte) bool {
 		n := numberInKey(key)
 		switch {
 		case n >= j.firstPending:
 			return false
-		case size >= maxJournalPage:
+		case size >= maxLoopHistoryPage:
 			v.NextBundle, v.MoreBundles = n, true
 			return false
 		}
@@ -395,7 +396,7 @@ type ValueFilter struct {
 	seesUnscoped bool // all other values without a scope
 }
 
-func NewValueFilter(token *record.Token, x *Step, j *Journal, namespaces *namespaces.Store, tasks active.TaskTable) *ValueFilter {
+func NewValueFilter(token *record.Token, x *Step, j *LoopHistory, namespaces *namespaces.Store, tasks active.TaskTable) *ValueFilter {
 	f := &ValueFilter{token: token, newestRound: j.Value.round}
 	if !token.HasPatterns() {
 		return f

@@ -197,7 +197,7 @@ func (d *WorkingCopyHolders) noticeWaste(x *Step, took int64, at record.Moment) 
 	} else {
 		text += storeCauses[record.ByOpenWorker] + "; if its rounds may repeat after a crash, add --store-every 5s (StoreEvery)"
 	}
-	d.Steps.journalNotice(x, text, at.Level)
+	d.Steps.loopHistoryNotice(x, text, at.Level)
 }
 
 // Fallback returns the reason why the next round of a loop is an ordinary one although nothing else

@@ -26,7 +26,7 @@ func (x *Step) StopsAfterRound() bool { return x.Stopping && !x.IsCatchingUp() }
 // StoreRounds records that the namespaces show all rounds up to done.
 func (l *Store) StoreRounds(x *Step, done uint64, at record.Moment) {
 	x.Done = done
-	l.JournalStored(x, done, at.Level)
+	l.LoopHistoryStored(x, done, at.Level)
 	if h := &x.StoreInterval; h.Every != 0 {
 		h.StoredAt, h.Proven = at.Now, true
 	}

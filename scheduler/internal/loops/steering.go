@@ -34,7 +34,7 @@ import (
 //
 //	namespaces/holder.go      readers see the group after a whole round
 //	steering.go    the pause
-//	steering.go  the journal records the changes
+//	steering.go  the loop history records the changes
 
 // steerPhase is a state in the figure above.
 type steerPhase uint64
@@ -54,7 +54,7 @@ type steering struct {
 	opensAt   int64 // log time from which a round that waits for other namespaces stands still, or 0
 
 	Pause   loopPause
-	changes []groupChange // that the journal lacks so far
+	changes []groupChange // that the loop history lacks so far
 
 	busyAt int // the position at which findLine begins; no result depends on it
 }
@@ -145,7 +145,7 @@ func (g *GroupGate) showPresent(x *Step, at record.Moment) {
 		}
 	}
 	x.Steering.hasCopies, x.Steering.isMixed = false, false
-	g.Steps.journalChanges(x, at.Level)
+	g.Steps.loopHistoryChanges(x, at.Level)
 }
 
 // offerTurns lets the deferred tasks in a group ask for their turn.
@@ -264,7 +264,7 @@ func (g *GroupGate) Review(x *Step, isSettled bool, at record.Moment) {
 		g.showPresent(x, at)
 		g.reviewRound(x, at.Now)
 	default:
-		g.Steps.journalChanges(x, at.Level)
+		g.Steps.loopHistoryChanges(x, at.Level)
 		g.reviewRound(x, at.Now)
 	}
 }
@@ -590,7 +590,8 @@ func (g *GroupGate) hasWork(x *Step, now int64) bool {
 	return awaitsSet || slices.ContainsFunc(p.steps, isLive) || slices.ContainsFunc(x.Group, hasDeferredTask)
 }
 
-// The journal of a loop has one line for each change of its group, however many tasks that change has:
+// The history of a loop has one line for each change of its group, however many tasks that change
+// has:
 //
 //	before round 41, a set has changed rate in all namespaces
 //
@@ -663,7 +664,7 @@ func (l *Store) recordChange(x *Step, member string, t *record.Task, c *record.D
 	})
 	if at < 0 {
 		if len(h.changes) == maxGroupChanges {
-			l.journalChanges(x, level)
+			l.loopHistoryChanges(x, level)
 		}
 		when := fmt.Sprint("before round ", x.Done+1)
 		if x.Round > x.Done && x.Created > 0 {
@@ -700,20 +701,20 @@ func (c *groupChange) describe(group []string) string {
 	return fmt.Sprintf("%s, %s has changed %s in %s", c.when, c.author, names, place)
 }
 
-// journalChanges moves the changes that a loop has collected to its journal.
-func (l *Store) journalChanges(x *Step, level uint64) {
+// loopHistoryChanges moves the changes that a loop has collected to its history.
+func (l *Store) loopHistoryChanges(x *Step, level uint64) {
 	changes := x.Steering.changes
 	x.Steering.changes = nil
 	if len(changes) == 0 || l.Open[x.ID] != x {
 		return
 	}
-	j := l.Journals.Of(x, level)
+	j := l.LoopHistories.Of(x, level)
 	kept := j.Warnings()
 	for i := range changes {
-		e := record.JournalEntry{Round: x.Done, Kind: record.EntryChanged, Text: changes[i].describe(x.Group)}
+		e := record.LoopHistoryEntry{Round: x.Done, Kind: record.EntryChanged, Text: changes[i].describe(x.Group)}
 		j.addEntry(e)
 		if CountKind(kept, record.EntryChanged) == maxGroupChanges {
-			oldest := slices.IndexFunc(kept, func(e record.JournalEntry) bool { return e.Kind == record.EntryChanged })
+			oldest := slices.IndexFunc(kept, func(e record.LoopHistoryEntry) bool { return e.Kind == record.EntryChanged })
 			kept = slices.Delete(kept, oldest, oldest+1)
 		}
 		kept = append(kept, e)

@@ -568,9 +568,9 @@ func (x *Step) MarkIfOvertaken(position int, message *record.Task, tasks active.
 // an api.Work. No message stores a copy: the leader puts the lent fields before the body of each
 // assignment. A decoder merges two encodings that follow each other, so the message's own fields prevail.
 //
-// A loop lends the fields of its task, and its journal takes the files. A plain step has no task, and
-// its parts can expire before its messages. So it records their fields as its loan. Its messages hold
-// their files themselves, and records list them for the client:
+// A loop lends the fields of its task, and its history takes the files. A plain step has no task,
+// and its parts can expire before its messages. So it records their fields as its loan. Its
+// messages hold their files themselves, and records list them for the client:
 //
 //	gf/<serial of the step><receiver> <order>    the ID of a message that has kept or discarded files
 
@@ -659,7 +659,7 @@ func (x *Step) LentTo(t *record.Task, tasks active.TaskTable, level uint64) []by
 	switch {
 	case t.IsPart():
 		return nil
-	case x.IsLoop() && level < since.LentToMessages: // the journal would not take the files
+	case x.IsLoop() && level < since.LentToMessages: // the loop history would not take the files
 		arguments, _ := lentFields(x.Task.Body)
 		return arguments
 	case x.IsLoop():

@@ -60,9 +60,9 @@ type Store struct {
 
 	BufferedFor map[string]int // buffered messages of loops by their receiver
 
-	Adoption record.Adoption // tells whether steps leave receipts
-	Journals JournalStore
-	Counts   record.LoopCounts
+	Adoption      record.Adoption // tells whether steps leave receipts
+	LoopHistories LoopHistoryStore
+	Counts        record.LoopCounts
 }
 
 type wakingStep struct{ Step *Step }
@@ -168,7 +168,7 @@ func (l *Store) Reopen(x *Step, now int64) {
 		l.removeClosed(x.expiryKey())
 		x.Wake = 0
 		l.Add(x)
-		l.Journals.reopen(x)
+		l.LoopHistories.reopen(x)
 	}
 	l.Changed(x, now)
 }
@@ -187,14 +187,14 @@ func (l *Store) unload(x *Step) {
 // Remove forgets an open step without live tasks.
 func (l *Store) Remove(x *Step) {
 	l.unload(x)
-	l.Journals.remove(x)
+	l.LoopHistories.remove(x)
 	l.Rec.Delete(StepGroupPrefix + x.ID)
 }
 
 // Close moves a step to the disk.
 func (l *Store) Close(x *Step, now int64) {
 	l.unload(x)
-	l.Journals.close(x, now)
+	l.LoopHistories.close(x, now)
 	x.Wake = now + x.keep()
 	b := x.Record()
 	size := uint64(closedStepOverhead + len(b) + len(l.Rec.Get(StepGroupPrefix+x.ID)))

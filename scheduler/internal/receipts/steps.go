@@ -292,7 +292,7 @@ func (p *Replay) recordYields() bool {
 	if !hasReceipts {
 		return x.IsLoop() || x.Live == 0
 	}
-	j := p.Steps.Journals.OfStep(x)
+	j := p.Steps.LoopHistories.OfStep(x)
 	return p.Steps.Open[x.ID] == nil && (j == nil || j.FileBytes == 0)
 }
 

@@ -14,9 +14,9 @@ import (
 // know the disks. When they are full, the leader asks for some bytes (FreeFiles), and the oldest received
 // bundles of all loops give way. A bundle that nobody has received stays.
 //
-// A client writes the bundles in their order, so two numbers suffice. For example, in a journal with
-// GaveWay 3 and received 7, the bundles 0 to 2 are gone, 3 to 6 can go, and the others stay. A client
-// that asks for the bundles from 0 on learns that its folder will be incomplete.
+// A client writes the bundles in their order, so two numbers suffice. For example, in a loop
+// history with GaveWay 3 and received 7, the bundles 0 to 2 are gone, 3 to 6 can go, and the others
+// stay. A client that asks for the bundles from 0 on learns that its folder will be incomplete.
 //
 // The parts of a loop's last round hold their files too, so these bundles free nothing by themselves.
 // Such a part goes with its bundle, but only while the farm refuses work. A part with a value or with
@@ -41,18 +41,18 @@ func Reclaimer(l *loops.Store, retention *Store, isFull bool, at record.Moment) 
 	return FileReclaimer{steps: l, retention: retention, isFull: isFull, At: at}
 }
 
-// YieldingBundle is the oldest bundle of a journal, if it can give way.
+// YieldingBundle is the oldest bundle of a loop history, if it can give way.
 type YieldingBundle struct {
-	*record.JournalBundle
-	journal *loops.Journal
-	part    *record.Task // it holds the same files, and must go too; can be nil
+	*record.LoopHistoryBundle
+	loopHistory *loops.LoopHistory
+	part        *record.Task // it holds the same files, and must go too; can be nil
 }
 
 func (r FileReclaimer) Candidates() (list []YieldingBundle) {
 	if r.At.Level < since.YieldingFiles || r.At.Paused {
 		return nil
 	}
-	for _, j := range r.steps.Journals.All() {
+	for _, j := range r.steps.LoopHistories.All() {
 		if b, yields := r.oldestOf(j); yields {
 			list = append(list, b)
 		}
@@ -60,7 +60,7 @@ func (r FileReclaimer) Candidates() (list []YieldingBundle) {
 	return list
 }
 
-func (r FileReclaimer) oldestOf(j *loops.Journal) (b YieldingBundle, yields bool) {
+func (r FileReclaimer) oldestOf(j *loops.LoopHistory) (b YieldingBundle, yields bool) {
 	if j.Bundles == 0 || j.GaveWay >= j.Received {
 		return b, false
 	}
@@ -68,7 +68,7 @@ func (r FileReclaimer) oldestOf(j *loops.Journal) (b YieldingBundle, yields bool
 	if n >= j.Received {
 		return b, false
 	}
-	b = YieldingBundle{JournalBundle: j.Bundle(n), journal: j}
+	b = YieldingBundle{LoopHistoryBundle: j.Bundle(n), loopHistory: j}
 	b.Number = n
 	if j.Files.References(blobs.ValueID(&b.Files)) == 1 {
 		return b, true
@@ -114,7 +114,7 @@ func (r FileReclaimer) FreeFiles(c *record.FreeFiles) record.Result {
 		b := list[oldest]
 		r.remove(b)
 		freed += b.Files.Size
-		if next, yields := r.oldestOf(b.journal); yields {
+		if next, yields := r.oldestOf(b.loopHistory); yields {
 			list[oldest] = next
 		} else {
 			list = slices.Delete(list, oldest, oldest+1)
@@ -124,8 +124,8 @@ func (r FileReclaimer) FreeFiles(c *record.FreeFiles) record.Result {
 }
 
 func (r FileReclaimer) remove(b YieldingBundle) {
-	j := b.journal
-	j.RemoveStored(b.JournalBundle, b.Number)
+	j := b.loopHistory
+	j.RemoveStored(b.LoopHistoryBundle, b.Number)
 	j.GaveWay, j.GaveWayRound = b.Number+1, b.Round
 	j.Save()
 	if b.part != nil {

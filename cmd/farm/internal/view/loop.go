@@ -57,7 +57,7 @@ func Loop(l *tasks.Loop) LoopJSON {
 		Storing: l.Storing, Stored: Time(l.Stored),
 		Losses: l.Losses, LastLoss: l.LastLoss, StoresBecause: l.StoresBecause,
 	}
-	j.addJournal(l)
+	j.addLoopHistory(l)
 	return j
 }
 

@@ -148,7 +148,7 @@ func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns stri
 	if files == 0 && lastPart != nil {
 		return work.SaveFiles(ctx, f.io, f.conn, lastPart, dir)
 	}
-	if lastPart != nil && lastPart.Discarded != "" && len(l.RoundWarnings) == 0 { // no journal has named these files
+	if lastPart != nil && lastPart.Discarded != "" && len(l.RoundWarnings) == 0 { // no loop history has named these files
 		work.TellDiscarded(f.io, lastPart.ID, lastPart.Discarded)
 	}
 	hasCreatedNone := l.State == tasks.Succeeded && l.FilesLostRound == 0

@@ -17,7 +17,7 @@ import (
 type filmScene struct{ *scene }
 
 func newFilmScene(t *testing.T, level, rounds uint64) filmScene {
-	return filmScene{newJournalScene(t, level, rounds, 1)}
+	return filmScene{newLoopHistoryScene(t, level, rounds, 1)}
 }
 
 func (s filmScene) open(id string, rounds uint64) {
@@ -38,7 +38,7 @@ func (s filmScene) shoot(ids ...string) {
 }
 
 func (s filmScene) receipt(id string, next uint64) *record.ReceiveFiles {
-	return &record.ReceiveFiles{Loop: id, Journal: s.state.Journal(id, nil, record.JournalQuery{}).Space.ID, NextBundle: next}
+	return &record.ReceiveFiles{Loop: id, LoopHistory: s.state.LoopHistory(id, nil, record.LoopHistoryQuery{}).Space.ID, NextBundle: next}
 }
 
 // wantFrames checks which of some frames the farm still stores.
@@ -80,7 +80,7 @@ func TestReceivedFilesGiveWayOldestFirst(t *testing.T) {
 	}
 
 	for from, lacksFiles := range []bool{true, true, false} {
-		j := s.state.Journal("l", nil, record.JournalQuery{Files: true, FromBundle: uint64(from)})
+		j := s.state.LoopHistory("l", nil, record.LoopHistoryQuery{Files: true, FromBundle: uint64(from)})
 		if j.Space.GaveWay != lacksFiles || j.Space.GaveWayRound != 2 || j.FileBytes != 4 {
 			t.Errorf("from bundle %d, the journal is %+v", from, j)
 		}
@@ -173,7 +173,7 @@ func TestRemovalOfALoopFreesItsFiles(t *testing.T) {
 }
 
 func TestLastPartsWithFilesGoInPortions(t *testing.T) {
-	s := filmScene{newJournalScene(t, since.YieldingFiles, 1, len(trio))}
+	s := filmScene{newLoopHistoryScene(t, since.YieldingFiles, 1, len(trio))}
 	portion := s.smallPortion()
 	for _, name := range trio {
 		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, 2*portion)}, name))

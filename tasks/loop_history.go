@@ -51,7 +51,7 @@ func (c *Client) LoopOutput(ctx context.Context, id string, o LoopOutputOptions)
 func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions, yield func(LoopText) bool) error {
 	q := &api.JournalQuery{Output: true, LastEntries: uint64(max(o.Last, 0))}
 	for pages := 1; ; pages++ {
-		x, err := c.readJournal(ctx, id, q)
+		x, err := c.readLoopHistory(ctx, id, q)
 		if err != nil {
 			return err
 		}
@@ -94,7 +94,7 @@ const maxOutputPages = 16
 // extendOutput appends the following pages to a page. It stops before a gap.
 func (c *Client) extendOutput(ctx context.Context, id string, page *api.LoopJournal) error {
 	for pages := 1; page.MoreOutput && pages < maxOutputPages; pages++ {
-		x, err := c.readJournal(ctx, id, &api.JournalQuery{Output: true, FromEntry: page.NextEntry})
+		x, err := c.readLoopHistory(ctx, id, &api.JournalQuery{Output: true, FromEntry: page.NextEntry})
 		next := x.GetJournal()
 		if err != nil || next.GetFirstEntry() != page.NextEntry {
 			return err
@@ -153,15 +153,15 @@ type LoopValue struct {
 // LoopValues returns the values of the first namespace's part, as far as they are numbers. It returns
 // at most 1,000 evenly spaced rounds and the newest one, and none that has run below feature level 10.
 func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue, err error) {
-	x, err := c.readJournal(ctx, id, &api.JournalQuery{Series: true})
+	x, err := c.readLoopHistory(ctx, id, &api.JournalQuery{Series: true})
 	for i, round := range x.GetJournal().GetSeriesRounds() {
 		series = append(series, LoopValue{int(round), x.Journal.SeriesValues[i]})
 	}
 	return series, err
 }
 
-// readJournal returns a loop without details, but with the lists of a query.
-func (c *Client) readJournal(ctx context.Context, id string, q *api.JournalQuery) (*api.Step, error) {
+// readLoopHistory returns a loop without details, but with the lists of a query.
+func (c *Client) readLoopHistory(ctx context.Context, id string, q *api.JournalQuery) (*api.Step, error) {
 	q.KnowsChanges = true
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Journal: q}}}, false)
 	if err == nil && r.GetStep().GetRounds() == 0 {
@@ -183,8 +183,8 @@ func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
 	return newLoop(x), nil
 }
 
-// readJournalFields fills the fields that come from the loop's journal.
-func (l *Loop) readJournalFields(x *api.Step) {
+// readLoopHistoryFields fills the fields that come from the loop's history.
+func (l *Loop) readLoopHistoryFields(x *api.Step) {
 	l.Value, l.ValueRound = x.Value, int(x.ValueRound)
 	l.Steerable, l.Steering = x.Steerable, x.Steering
 	l.KeepFiles, l.FileBytes, l.OutputBytes = x.KeepsFiles, int64(x.FileBytes), int64(x.OutputBytes)

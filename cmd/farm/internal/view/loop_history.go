@@ -7,7 +7,7 @@ import (
 	"farm/tasks"
 )
 
-// This file has the texts and the JSON for a loop's journal: its output, values and files.
+// This file has the texts and the JSON for a loop's history: its output, values and files.
 
 // LoopPointJSON is a point in the series of a loop.
 type LoopPointJSON struct {
@@ -24,8 +24,8 @@ type LoopTextJSON struct {
 	Note      bool   `json:"note,omitempty" about:"whether the text is a note of farm, for example about missing or repeated output"`
 }
 
-// addJournal fills the fields that come from the loop's journal.
-func (j *LoopJSON) addJournal(l *tasks.Loop) {
+// addLoopHistory fills the fields that come from the loop's history.
+func (j *LoopJSON) addLoopHistory(l *tasks.Loop) {
 	if json.Valid([]byte(l.Value)) {
 		j.Value = json.RawMessage(l.Value)
 	} else {

@@ -119,11 +119,11 @@ func TestValuesAreFilteredLikeTheirParts(t *testing.T) {
 
 func (s valueScene) wantValues(token *record.Token, want string) {
 	s.t.Helper()
-	j := s.state.Journal("l", token, wholeJournal)
+	j := s.state.LoopHistory("l", token, wholeLoopHistory)
 	if got := fmt.Sprint(j.Value, " ", j.SeriesValues); got != want {
 		s.t.Errorf("token %+v sees %q, want %q", token, got, want)
 	}
-	if alone := s.state.Journal("l", token, record.JournalQuery{}); alone.Value != j.Value || alone.ValueRound != j.ValueRound {
+	if alone := s.state.LoopHistory("l", token, record.LoopHistoryQuery{}); alone.Value != j.Value || alone.ValueRound != j.ValueRound {
 		s.t.Errorf("without the series, token %+v sees %q of round %d", token, alone.Value, alone.ValueRound)
 	}
 }

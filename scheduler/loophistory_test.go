@@ -17,10 +17,10 @@ import (
 	"farm/scheduler/since"
 )
 
-var wholeJournal = record.JournalQuery{Output: true, Series: true, Files: true}
+var wholeLoopHistory = record.LoopHistoryQuery{Output: true, Series: true, Files: true}
 
-// newJournalScene starts the loop l of a method in the first namespaces of trio.
-func newJournalScene(t *testing.T, level, rounds uint64, namespaces int) *scene {
+// newLoopHistoryScene starts the loop l of a method in the first namespaces of trio.
+func newLoopHistoryScene(t *testing.T, level, rounds uint64, namespaces int) *scene {
 	s := newSceneOfLevel(t, level)
 	has := append(slices.Clone(runsEverything), "level:10", "level:9")
 	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: has})
@@ -45,16 +45,16 @@ func (s *scene) reportWith(o *api.Outcome, files string, receivers ...string) *r
 	return c
 }
 
-func (s *scene) journal() *record.Journal {
+func (s *scene) loopHistory() *record.LoopHistory {
 	s.t.Helper()
 	s.reload()
 	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
 		s.t.Fatal(err)
 	}
-	return s.state.Journal("l", nil, wholeJournal)
+	return s.state.LoopHistory("l", nil, wholeLoopHistory)
 }
 
-func (s *scene) wantEntries(list []record.JournalEntry, want ...string) {
+func (s *scene) wantEntries(list []record.LoopHistoryEntry, want ...string) {
 	s.t.Helper()
 	var got []string
 	for _, e := range list {
@@ -67,15 +67,15 @@ func (s *scene) wantEntries(list []record.JournalEntry, want ...string) {
 
 func (s *scene) wantBundles(want ...string) {
 	s.t.Helper()
-	isSame := func(b *record.JournalBundle, text string) bool {
+	isSame := func(b *record.LoopHistoryBundle, text string) bool {
 		return b.Files.Chunks[0] == chunk.HashOf([]byte(text))
 	}
-	if got := s.journal().Bundles; !slices.EqualFunc(got, want, isSame) {
+	if got := s.loopHistory().Bundles; !slices.EqualFunc(got, want, isSame) {
 		s.t.Errorf("the %d bundles are not %q", len(got), want)
 	}
 }
 
-func (s *scene) journalRecords() (n int) {
+func (s *scene) loopHistoryRecords() (n int) {
 	s.state.rec.Scan("J", "", func(string, []byte) bool {
 		n++
 		return true
@@ -83,8 +83,8 @@ func (s *scene) journalRecords() (n int) {
 	return n
 }
 
-func TestJournalHasOutputAndWarningsOfAllRounds(t *testing.T) {
-	s := newJournalScene(t, since.LoopJournals, 2, 1)
+func TestLoopHistoryHasOutputAndWarningsOfAllRounds(t *testing.T) {
+	s := newLoopHistoryScene(t, since.LoopHistories, 2, 1)
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("one"), StdoutCut: true, Discarded: "a.csv", Took: -1}, "", "outside"))
 	s.do(s.reportWith(&api.Outcome{Stderr: []byte("x\nwarning: odd\n"), Notice: "slow"}, ""))
 	disturbed := s.reportWith(&api.Outcome{Stdout: []byte("never")}, "")
@@ -95,7 +95,7 @@ func TestJournalHasOutputAndWarningsOfAllRounds(t *testing.T) {
 	failure.Status = record.Permanent
 	s.do(failure)
 
-	j := s.journal()
+	j := s.loopHistory()
 	s.wantEntries(j.Output, "1 c0 stdout one", "1 c0 cut", "1 outside stderr x\nwarning: odd", "2 c0 stdout last words")
 	s.wantEntries(j.Warnings, "1 c0 discarded a.csv", "1 outside notice slow", "1 outside printed warning: odd")
 	if j.ValueRound != 0 {
@@ -103,46 +103,46 @@ func TestJournalHasOutputAndWarningsOfAllRounds(t *testing.T) {
 	}
 
 	limited := &record.Token{ID: "web", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: allNames}}
-	j = s.state.Journal("l", limited, wholeJournal)
+	j = s.state.LoopHistory("l", limited, wholeLoopHistory)
 	s.wantEntries(j.Output, "1 c0 stdout one", "1 c0 cut", "2 c0 stdout last words")
 	s.wantEntries(j.Warnings, "1 c0 discarded a.csv")
 	limited.Namespaces = []string{"outside"}
-	if s.state.Journal("l", limited, wholeJournal) != nil {
+	if s.state.LoopHistory("l", limited, wholeLoopHistory) != nil {
 		t.Error("a token for other namespaces sees the journal")
 	}
 }
 
-func TestJournalKeepsABoundedTail(t *testing.T) {
+func TestLoopHistoryKeepsABoundedTail(t *testing.T) {
 	const rounds, size = 30, 100 << 10
-	s := newJournalScene(t, since.LoopJournals, rounds, 1)
+	s := newLoopHistoryScene(t, since.LoopHistories, rounds, 1)
 	for i := range rounds {
 		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, size), Stderr: fmt.Appendln(nil, "warning: round", i)}, ""))
 	}
-	var got []record.JournalEntry
-	for j := s.journal(); len(j.Output) > 0; j = s.state.Journal("l", nil, record.JournalQuery{Output: true, FromEntry: j.NextEntry}) {
+	var got []record.LoopHistoryEntry
+	for j := s.loopHistory(); len(j.Output) > 0; j = s.state.LoopHistory("l", nil, record.LoopHistoryQuery{Output: true, FromEntry: j.NextEntry}) {
 		got = append(got, j.Output...)
 	}
-	if n := loops.CountKind(got, record.EntryStdout); n != record.MaxJournalOutput/size || got[len(got)-1].Round != rounds {
+	if n := loops.CountKind(got, record.EntryStdout); n != record.MaxLoopHistoryOutput/size || got[len(got)-1].Round != rounds {
 		t.Errorf("the tail has %d prints", n)
 	}
-	s.wantEntries(s.state.Journal("l", nil, record.JournalQuery{Output: true, LastEntries: 1}).Output, "30 c0 stderr warning: round 29")
-	s.wantEntries(s.journal().Warnings[record.MaxWarningsOfKind-1:], "8 c0 printed warning: round 7", "9  more")
+	s.wantEntries(s.state.LoopHistory("l", nil, record.LoopHistoryQuery{Output: true, LastEntries: 1}).Output, "30 c0 stderr warning: round 29")
+	s.wantEntries(s.loopHistory().Warnings[record.MaxWarningsOfKind-1:], "8 c0 printed warning: round 7", "9  more")
 }
 
 func TestSeriesIsThinned(t *testing.T) {
-	s := newJournalScene(t, since.LoopJournals, 1, 1)
-	j := s.state.steps.Journals.Of(s.state.steps.Open["l"], s.state.Level)
+	s := newLoopHistoryScene(t, since.LoopHistories, 1, 1)
+	j := s.state.steps.LoopHistories.Of(s.state.steps.Open["l"], s.state.Level)
 	for round := uint64(1); round <= 1_000_000; round++ {
 		j.AddValue(round, fmt.Append(nil, round), "")
 		if round != loops.MaxPoints && round != loops.MaxPoints+1 {
 			continue
 		}
-		if want := map[uint64]int{loops.MaxPoints: loops.MaxPoints, loops.MaxPoints + 1: loops.MaxPoints/2 + 1}[round]; s.journalRecords() != want {
-			t.Errorf("round %d has %d points, want %d", round, s.journalRecords(), want)
+		if want := map[uint64]int{loops.MaxPoints: loops.MaxPoints, loops.MaxPoints + 1: loops.MaxPoints/2 + 1}[round]; s.loopHistoryRecords() != want {
+			t.Errorf("round %d has %d points, want %d", round, s.loopHistoryRecords(), want)
 		}
 	}
 	j.Save()
-	v := s.journal()
+	v := s.loopHistory()
 	for i, round := range v.SeriesRounds {
 		if (round%1024 != 1 && round != 1_000_000) || v.SeriesValues[i] != fmt.Sprint(round) {
 			t.Errorf("round %d has the value %s", round, v.SeriesValues[i])
@@ -153,8 +153,8 @@ func TestSeriesIsThinned(t *testing.T) {
 	}
 }
 
-func TestJournalHasTheValuesOfTheFirstNamespace(t *testing.T) {
-	s := newJournalScene(t, since.LoopJournals, 4, 2)
+func TestLoopHistoryHasTheValuesOfTheFirstNamespace(t *testing.T) {
+	s := newLoopHistoryScene(t, since.LoopHistories, 4, 2)
 	for _, x := range []struct {
 		outcome *api.Outcome
 		want    string
@@ -166,17 +166,17 @@ func TestJournalHasTheValuesOfTheFirstNamespace(t *testing.T) {
 	} {
 		s.do(s.reportWith(x.outcome, ""))
 		s.do(s.reportWith(&api.Outcome{Value: []byte("99")}, ""))
-		if got := s.journal().Value; got != x.want {
+		if got := s.loopHistory().Value; got != x.want {
 			t.Errorf("the value is %s, want %s", got, x.want)
 		}
 	}
-	if j := s.journal(); fmt.Sprint(j.SeriesRounds, j.SeriesValues) != "[1 4] [-1.5e-7 3]" {
+	if j := s.loopHistory(); fmt.Sprint(j.SeriesRounds, j.SeriesValues) != "[1 4] [-1.5e-7 3]" {
 		t.Errorf("the series is %v %v", j.SeriesRounds, j.SeriesValues)
 	}
 }
 
 func TestFilesCountWithTheirRound(t *testing.T) {
-	s := newJournalScene(t, since.LoopJournals, 3, 2)
+	s := newLoopHistoryScene(t, since.LoopHistories, 3, 2)
 	named := func(names string) *api.Outcome { return &api.Outcome{FileNames: []byte(names)} }
 	s.do(s.reportWith(named("state"), "c0 state 1"))
 	s.wantBundles()
@@ -194,33 +194,33 @@ func TestFilesCountWithTheirRound(t *testing.T) {
 }
 
 func TestOldestFilesMakeSpace(t *testing.T) {
-	s := newJournalScene(t, since.LoopJournals, 1, 1)
-	j := s.state.steps.Journals.Of(s.state.steps.Open["l"], s.state.Level)
+	s := newLoopHistoryScene(t, since.LoopHistories, 1, 1)
+	j := s.state.steps.LoopHistories.Of(s.state.steps.Open["l"], s.state.Level)
 	for round, size := range []uint64{1 << 30, 2 << 30, 1 << 30, 1, 5 << 30} {
 		text := fmt.Sprint("round ", round+1)
 		s.do(uploadOf(text))
-		j.AddBundle(&record.JournalBundle{Round: uint64(round + 1), Files: chunk.Manifest{Size: size, Chunks: manifestOf(text).Chunks}}, false)
+		j.AddBundle(&record.LoopHistoryBundle{Round: uint64(round + 1), Files: chunk.Manifest{Size: size, Chunks: manifestOf(text).Chunks}}, false)
 		j.StoreBundles(uint64(round + 1))
 		j.Save()
-		v := s.state.Journal("l", nil, wholeJournal)
+		v := s.state.LoopHistory("l", nil, wholeLoopHistory)
 		if want := []uint64{0, 0, 0, 1, 4}[round]; v.LostRound != want || v.Bundles[0].Round != want+1 || v.LacksFiles != (want > 0) {
 			t.Errorf("after round %d, the files of round %d are lost", round+1, v.LostRound)
 		}
 	}
-	if s.state.Journal("l", nil, record.JournalQuery{Files: true, FromBundle: 4}).LacksFiles {
+	if s.state.LoopHistory("l", nil, record.LoopHistoryQuery{Files: true, FromBundle: 4}).LacksFiles {
 		t.Error("a client that has the earlier files lacks some")
 	}
 }
 
-func TestJournalForgetsDroppedRounds(t *testing.T) {
-	s := newJournalScene(t, since.LoopJournals, 3, 2)
+func TestLoopHistoryForgetsDroppedRounds(t *testing.T) {
+	s := newLoopHistoryScene(t, since.LoopHistories, 3, 2)
 	s.do(s.reportWith(&api.Outcome{Value: []byte("1"), FileNames: []byte("a"), Notice: "first"}, "stored"))
 	s.do(s.reportWith(&api.Outcome{}, ""))
 	s.do(s.reportWith(&api.Outcome{Value: []byte("2"), FileNames: []byte("a"), Notice: "second", Stdout: []byte("two")}, "draft"))
-	s.state.steps.JournalDropped(s.state.steps.Open["l"], 1, s.state.Level)
-	s.state.steps.JournalStored(s.state.steps.Open["l"], 2, s.state.Level)
+	s.state.steps.LoopHistoryDropped(s.state.steps.Open["l"], 1, s.state.Level)
+	s.state.steps.LoopHistoryStored(s.state.steps.Open["l"], 2, s.state.Level)
 	s.wantBundles("stored")
-	j := s.journal()
+	j := s.loopHistory()
 	s.wantEntries(j.Output, "2 c0 stdout two", "1  dropped")
 	s.wantEntries(j.Warnings, "1 c0 notice first")
 	if got := fmt.Sprint(j.ValueRound, j.Value, j.SeriesRounds); got != "11[1]" {
@@ -228,7 +228,7 @@ func TestJournalForgetsDroppedRounds(t *testing.T) {
 	}
 }
 
-func TestJournalFollowsStoreIntervals(t *testing.T) {
+func TestLoopHistoryFollowsStoreIntervals(t *testing.T) {
 	s := newStoreIntervalScene(t)
 	s.do(intervalLoop(5, false))
 	runTo := func(round uint64, value string) {
@@ -245,11 +245,11 @@ func TestJournalFollowsStoreIntervals(t *testing.T) {
 	runTo(4, "-7")
 	s.restartWorker()
 	runTo(2, "-7")
-	if j := s.journal(); j.Value != "1" || j.ValueRound != 1 {
+	if j := s.loopHistory(); j.Value != "1" || j.ValueRound != 1 {
 		t.Errorf("after the loss, the value is %s of round %d", j.Value, j.ValueRound)
 	}
 	runTo(6, "2")
-	j := s.journal()
+	j := s.loopHistory()
 	s.wantEntries(j.Output, "1  dropped")
 	s.wantEntries(j.Warnings, "1 c0 notice 1", "2 c0 notice 2")
 	if got := fmt.Sprint(j.SeriesValues); got != "[1 2 2 2 2]" {
@@ -257,25 +257,25 @@ func TestJournalFollowsStoreIntervals(t *testing.T) {
 	}
 }
 
-func TestJournalNeedsTheLevel(t *testing.T) {
-	s := newJournalScene(t, since.LoopJournals-1, 3, 1)
+func TestLoopHistoryNeedsTheLevel(t *testing.T) {
+	s := newLoopHistoryScene(t, since.LoopHistories-1, 3, 1)
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("one")}, "first"))
-	if n := s.journalRecords(); n > 0 {
+	if n := s.loopHistoryRecords(); n > 0 {
 		t.Errorf("the earlier level has %d records", n)
 	}
-	s.do(&record.RaiseLevel{Level: since.LoopJournals})
+	s.do(&record.RaiseLevel{Level: since.LoopHistories})
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("two")}, "second"))
 	s.wantBundles("second")
-	s.wantEntries(s.journal().Output, "2 c0 stdout two")
-	if j := s.journal(); j.LostRound != 1 || !j.LacksFiles {
+	s.wantEntries(s.loopHistory().Output, "2 c0 stdout two")
+	if j := s.loopHistory(); j.LostRound != 1 || !j.LacksFiles {
 		t.Errorf("the journal hides that it lacks round 1: %+v", j)
 	}
 }
 
-func TestJournalEnds(t *testing.T) {
+func TestLoopHistoryEnds(t *testing.T) {
 	const rounds = loops.SweptRecords/2 + 10
 	finished := func() *scene {
-		s := newJournalScene(t, since.LoopJournals, rounds, 1)
+		s := newLoopHistoryScene(t, since.LoopHistories, rounds, 1)
 		for i := range rounds {
 			files := map[int]string{0: "first"}[i]
 			s.do(s.reportWith(&api.Outcome{Stdout: []byte("x"), Value: []byte("1"), FileNames: []byte("a"), Notice: "n"}, files))
@@ -289,7 +289,7 @@ func TestJournalEnds(t *testing.T) {
 		}
 		s.wait(1)
 		s.wantBundles()
-		if n := s.journalRecords(); n != wantRecords || s.state.blobs.Files.References(blobs.ValueID(manifestOf("first"))) > 0 {
+		if n := s.loopHistoryRecords(); n != wantRecords || s.state.blobs.Files.References(blobs.ValueID(manifestOf("first"))) > 0 {
 			t.Errorf("%d records remain, want %d and no files", n, wantRecords)
 		}
 	}
@@ -300,10 +300,10 @@ func TestJournalEnds(t *testing.T) {
 	s.wait(1)
 	s.state.Step(uploadOf("program"))
 	more := &record.OpenStep{ID: "l", Group: trio[:1], Rounds: rounds + 2, Task: methodCall("", "", "T.Round", "program")}
-	s.do(more) // while a part of the old journal exists
+	s.do(more) // while a part of the old loop history exists
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("new")}, ""))
 	sweep(s, 2)
-	s.wantEntries(s.journal().Output, fmt.Sprint(rounds+1, " c0 stdout new"))
+	s.wantEntries(s.loopHistory().Output, fmt.Sprint(rounds+1, " c0 stdout new"))
 
 	s = finished()
 	s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})

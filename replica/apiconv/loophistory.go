@@ -14,16 +14,16 @@ import (
 	"farm/scheduler/record"
 )
 
-// addJournal adds the output, values and files of a loop's rounds. The query can be nil.
-func addJournal(v *api.Step, s *scheduler.State, token *record.Token, q *api.JournalQuery) {
+// addLoopHistory adds the output, values and files of a loop's rounds. The query can be nil.
+func addLoopHistory(v *api.Step, s *scheduler.State, token *record.Token, q *api.JournalQuery) {
 	if v.Rounds == 0 {
 		return
 	}
-	j := s.Journal(v.Id, token, record.JournalQuery{
+	j := s.LoopHistory(v.Id, token, record.LoopHistoryQuery{
 		Output: q.GetOutput(), FromEntry: q.GetFromEntry(), LastEntries: q.GetLastEntries(),
 		Series: q.GetSeries(), Files: q.GetFiles(), FromBundle: q.GetFromBundle(),
 	})
-	isChange := func(e record.JournalEntry) bool { return e.Kind == record.EntryChanged }
+	isChange := func(e record.LoopHistoryEntry) bool { return e.Kind == record.EntryChanged }
 	for _, e := range j.Warnings {
 		if isChange(e) {
 			v.Steering = append(v.Steering, e.Text)
@@ -43,8 +43,9 @@ func addJournal(v *api.Step, s *scheduler.State, token *record.Token, q *api.Jou
 		NextBundle: j.NextBundle, MoreFiles: j.MoreBundles, LacksFiles: j.LacksFiles && v.KeepsFiles,
 		Id: []byte(j.Space.ID), ReceivedBundles: j.Space.Received, GaveWay: j.Space.GaveWay,
 	}
-	// The output of rounds without a journal counts as a dropped entry, for which clients show a note.
-	// A client that follows a loop asks from 0 until it has an entry, and must get the note only once.
+	// The output of rounds without a loop history counts as a dropped entry, for which clients show
+	// a note. A client that follows a loop asks from 0 until it has an entry, and must get the note
+	// only once.
 	asksAgain := len(j.Output) == 0 && v.State == record.Running.String()
 	if q.Output && q.FromEntry == 0 && j.BeginsLate && !asksAgain {
 		v.Journal.FirstEntry = max(j.FirstEntry, 1)
@@ -60,7 +61,7 @@ func addJournal(v *api.Step, s *scheduler.State, token *record.Token, q *api.Jou
 
 // addSpace adds the figures of the files and the output. A loop can have files although its present
 // code keeps none.
-func addSpace(v *api.Step, j *record.Journal) {
+func addSpace(v *api.Step, j *record.LoopHistory) {
 	v.FileBytes, v.FilesGaveWayRound, v.OutputBytes = j.FileBytes, j.Space.GaveWayRound, j.Space.OutputBytes
 	if v.KeepsFiles {
 		v.FilesLostRound = j.LostRound
@@ -73,7 +74,7 @@ func loopsBySpace(s *scheduler.State, token *record.Token, onlyFinished bool, li
 	for _, id := range s.LoopsBySpace(token, onlyFinished, limit) {
 		x := s.StepInfo(id, nil)
 		v := step(x)
-		addSpace(v, s.Journal(id, nil, record.JournalQuery{}))
+		addSpace(v, s.LoopHistory(id, nil, record.LoopHistoryQuery{}))
 		if size < maxLoopListBytes {
 			v.Namespaces = x.Group
 		}
@@ -97,10 +98,10 @@ func listFinishedLoops(by string) View {
 
 // receiveFiles returns the command for ChangeStep_RECEIVE.
 func receiveFiles(q *api.ChangeStep) record.Command {
-	return &record.ReceiveFiles{Loop: q.GetId(), Journal: string(q.GetJournal()), NextBundle: q.GetNextBundle()}
+	return &record.ReceiveFiles{Loop: q.GetId(), LoopHistory: string(q.GetJournal()), NextBundle: q.GetNextBundle()}
 }
 
-func addSeries(v *api.LoopJournal, j *record.Journal) {
+func addSeries(v *api.LoopJournal, j *record.LoopHistory) {
 	for i, round := range j.SeriesRounds {
 		if value, err := strconv.ParseFloat(j.SeriesValues[i], 64); err == nil {
 			v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, round), append(v.SeriesValues, value)
@@ -108,7 +109,7 @@ func addSeries(v *api.LoopJournal, j *record.Journal) {
 	}
 }
 
-func loopEntries(list []record.JournalEntry) (entries []*api.LoopEntry) {
+func loopEntries(list []record.LoopHistoryEntry) (entries []*api.LoopEntry) {
 	for _, e := range list {
 		entries = append(entries, &api.LoopEntry{Round: e.Round, Kind: e.Kind, Namespace: e.Scope.Namespace, Text: []byte(e.Text)})
 	}
