@@ -14,10 +14,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// describeNamespaces returns the stamps and items of namespaces as text. part reads the chunks.
+// describeNamespaces returns the content versions and items of namespaces as text. part reads the
+// chunks.
 func describeNamespaces(s *scheduler.State, names []string, part func(chunk.Hash) []byte) (text string) {
 	for _, name := range names {
-		text += fmt.Sprintln(s.Stamp(name))
+		text += fmt.Sprintln(s.ContentVersion(name))
 		s.StoredItems(name, 0, func(it record.Item, version uint64) {
 			single, _, _ := s.Stored(name, it.Key)
 			text += fmt.Sprintf("%s %d %q %q\n", it.Key, version, it.Value, single.Value)

@@ -72,7 +72,7 @@ var waysToPayroll = map[string]func(s *shop) record.Code{
 	"fold": func(s *shop) record.Code { return s.submit("a", record.Submit{ID: "b", Job: "sum"}) },
 	"late import": func(s *shop) record.Code {
 		s.submit("a", record.Submit{ID: "b"})
-		return s.report("b", record.Complete{Status: record.Incomplete, Access: &record.Access{Reads: []record.Stamp{{Namespace: "payroll"}}}})
+		return s.report("b", record.Complete{Status: record.Incomplete, Access: &record.Access{Reads: []record.ContentVersion{{Namespace: "payroll"}}}})
 	},
 	"grandchild": func(s *shop) record.Code {
 		s.submit("a", record.Submit{ID: "b", Namespace: "shop-1"})
@@ -87,7 +87,7 @@ var waysToPayroll = map[string]func(s *shop) record.Code{
 	"another service": func(s *shop) record.Code {
 		s.submit("a", record.Submit{ID: "b", Options: handling("shop", nil)})
 		s.deploy("office", "*")
-		return s.report("b", record.Complete{Status: record.Success, Access: &record.Access{Reads: s.state.stamps([]string{"payroll"})}})
+		return s.report("b", record.Complete{Status: record.Success, Access: &record.Access{Reads: s.state.contentVersions([]string{"payroll"})}})
 	},
 }
 

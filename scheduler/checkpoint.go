@@ -95,7 +95,7 @@ func (s *State) checkpointBasis(a *record.CheckpointAccess) (basis chunk.Hash, r
 	case n.Epoch != a.Epoch || n.Version != a.BaseVersion:
 		return basis, record.Refuse(record.Stale, "attempt %d of task %s did not begin from the current version of namespace %s", a.Attempt, a.Task, n.Name)
 	default:
-		own := s.Stamp(n.Name)
+		own := s.ContentVersion(n.Name)
 		b = wire.AppendInt(wire.AppendUint(b, own.Version), own.Changed)
 	}
 	return chunk.HashOf(b), record.Result{Code: record.OK}

@@ -19,7 +19,7 @@
 // Four components own the data that tasks use. The tables in this section name the fields of State.
 //
 //	blobs       chunks, programs, files and large results
-//	namespaces  namespaces with their items, history and stamps; large items refer to chunks
+//	namespaces  namespaces with their items, history and content versions; large items refer to chunks
 //	access      the keys of the nodes, the tokens and their rights, and the audit log
 //	retention   finished tasks and jobs, until they expire or a limit displaces them
 //
@@ -137,9 +137,10 @@
 // namespace changes (transaction_wait.go). Transactions with the same namespaces follow each other
 // on one worker too (transaction.go).
 //
-// A transaction takes its places in assign.go. Step checks its stamps and applies its writes
-// (transaction.go), or runs it again (transaction_wait.go). It leaves its lines while no worker can run it
-// (transaction_wait.go), and those that it has reserved while a limit holds it back (transaction_wait.go).
+// A transaction takes its places in assign.go. Step checks its content versions and applies its
+// writes (transaction.go), or runs it again (transaction_wait.go). It leaves its lines while no
+// worker can run it (transaction_wait.go), and those that it has reserved while a limit holds it
+// back (transaction_wait.go).
 //
 // The methods in a namespace can belong to a deployment, whose present version supplies their code (deployment_calls.go). A method
 // can remove its namespace together with its timers (subtask.go).

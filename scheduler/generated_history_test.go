@@ -36,7 +36,7 @@ type history struct {
 	actor           string            // token of the current action, or empty
 	tokens          map[string]string // the newest ID for each name
 	maps            map[string]dice   // chooses the options of a map's tasks, by job
-	reads           map[AttemptRef][]Stamp
+	reads           map[AttemptRef][]ContentVersion
 	workingCopies   map[AttemptRef]WorkingCopy
 	incarnation     uint64   // the newest
 	lastRefused     uint64   // the newest incarnation from before a restore
@@ -100,7 +100,7 @@ type fault struct {
 
 func newHistory(p *plan, level uint64) *history {
 	return &history{plan: p, level: level, dice: dice(p.seed), now: 1e18, tokens: map[string]string{},
-		maps: map[string]dice{}, reads: map[AttemptRef][]Stamp{}, workingCopies: map[AttemptRef]WorkingCopy{}, tookEffect: map[string]bool{},
+		maps: map[string]dice{}, reads: map[AttemptRef][]ContentVersion{}, workingCopies: map[AttemptRef]WorkingCopy{}, tookEffect: map[string]bool{},
 		fastPathMembers: map[uint64]*fastPathLeader{}, model: modelLoop{workingCopies: map[modelWorkingCopy]uint64{}}}
 }
 

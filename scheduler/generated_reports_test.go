@@ -42,7 +42,7 @@ var setbacks = []behaviour{
 	{"snooze", 6, (*attempt).isHandler, func(a *attempt) { a.Status, a.Wait = Snoozed, a.duration("snooze") }},
 	{"wait for a change", 8, (*attempt).canWait, (*attempt).block},
 	{"further import", 10, (*attempt).canImport, func(a *attempt) {
-		a.Status, a.Access = Incomplete, &Access{Reads: a.stamps(append(a.task.Namespaces(), "n2"))}
+		a.Status, a.Access = Incomplete, &Access{Reads: a.contentVersions(append(a.task.Namespaces(), "n2"))}
 	}},
 }
 
@@ -149,7 +149,7 @@ func (h *history) newAttempt(t *Task) *attempt {
 		c.Access = &Access{Reads: h.reads[attemptOf(t)]}
 	}
 	if t.InAdvance() { // the worker has passed the namespaces on, and knows only their versions
-		c.Access.Reads = h.stamps(t.Namespaces())
+		c.Access.Reads = h.contentVersions(t.Namespaces())
 		for i, read := range c.Access.Reads {
 			c.BaseVersion += read.Version
 			c.Access.Reads[i].Changed = 0

@@ -121,12 +121,12 @@ func (h *history) commit() bool {
 // accessTo returns a transaction that reads and changes one namespace.
 func (h *history) accessTo(name string) *Access {
 	write := Write{Namespace: name, Delta: h.delta(), Drop: h.uses("removal in a transaction", 4)}
-	return &Access{Reads: h.stamps([]string{name}), Writes: []Write{write}}
+	return &Access{Reads: h.contentVersions([]string{name}), Writes: []Write{write}}
 }
 
-func (h *history) stamps(names []string) (list []Stamp) {
+func (h *history) contentVersions(names []string) (list []ContentVersion) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		list = append(list, h.s.Stamp(name))
+		list = append(list, h.s.ContentVersion(name))
 	}
 	return list
 }

@@ -160,7 +160,7 @@ func (h *history) receiveAssignments(effects []Effect) {
 			h.workingCopies[AttemptRef{Task: e.Task.ID, Number: e.Attempt}] = h.s.WorkingCopyOf(e.Task)
 		}
 		if e.Kind == Assigned && e.Task.IsTransaction() {
-			h.reads[AttemptRef{Task: e.Task.ID, Number: e.Attempt}] = h.stamps(e.Task.Namespaces())
+			h.reads[AttemptRef{Task: e.Task.ID, Number: e.Attempt}] = h.contentVersions(e.Task.Namespaces())
 		}
 	}
 }

@@ -108,8 +108,8 @@ type traffic struct {
 	nodes   bool // includes full disks and starts of nodes
 	starves bool // commands often find the portions of their entry used up
 
-	reads  map[record.AttemptRef][]record.Stamp // of running transactions; nil without transactions, see share
-	series bool                                 // see shareInSeries
+	reads  map[record.AttemptRef][]record.ContentVersion // of running transactions; nil without transactions, see share
+	series bool                                          // see shareInSeries
 }
 
 func newTraffic(seed uint64, s *State) *traffic {

@@ -39,7 +39,7 @@ func (s valueScene) runRounds(imports ...string) {
 			continue
 		}
 		lack := *c
-		lack.Status, lack.Access = record.Incomplete, &record.Access{Reads: []record.Stamp{{Namespace: name}}}
+		lack.Status, lack.Access = record.Incomplete, &record.Access{Reads: []record.ContentVersion{{Namespace: name}}}
 		s.do(&lack)
 		c.Attempt, c.Epoch, c.BaseVersion, c.Access = s.wantState(id, record.Running).Attempt, 0, 0, &record.Access{}
 		s.do(c)

@@ -46,13 +46,13 @@ func (s *State) Head(ns string) *record.Task {
 	return s.namespaces.Head(ns)
 }
 
-// Stamp returns the stamp of the current content of a namespace.
-func (s *State) Stamp(name string) record.Stamp {
-	return s.namespaces.Stamp(name)
+// ContentVersion returns the version of the current content of a namespace.
+func (s *State) ContentVersion(name string) record.ContentVersion {
+	return s.namespaces.ContentVersion(name)
 }
 
 // Outdated returns the first namespace that has changed since it was read, or "".
-func (s *State) Outdated(reads []record.Stamp) string {
+func (s *State) Outdated(reads []record.ContentVersion) string {
 	return s.namespaces.Outdated(reads)
 }
 

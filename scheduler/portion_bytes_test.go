@@ -45,7 +45,7 @@ func TestOneEntryChangesOnePortionOfBytes(t *testing.T) {
 			for range trials {
 				for _, x := range f.state.Assigned("w") {
 					report := success(x, 0)
-					report.Epoch, report.BaseVersion = x.Epoch, f.state.Stamp(x.Namespace).Version
+					report.Epoch, report.BaseVersion = x.Epoch, f.state.ContentVersion(x.Namespace).Version
 					report.Delta.Delete = []string{"layer"}
 					f.state.Step(report)
 				}

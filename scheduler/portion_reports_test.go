@@ -38,7 +38,7 @@ func TestPostponedReportRepeatsNoTask(t *testing.T) {
 	send(3, record.Missing)
 	send(2, record.OK)
 	send(3, record.OK)
-	if version := f.state.Stamp("b").Version; version != 4 {
+	if version := f.state.ContentVersion("b").Version; version != 4 {
 		t.Errorf("the namespace has version %d, want 4", version)
 	}
 }

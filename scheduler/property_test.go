@@ -366,7 +366,7 @@ func playHistory(t *rapid.T, g *traffic, next func() record.Command) {
 // step applies a command to a state and its twins, and compares them.
 func step(t *rapid.T, g *traffic, next func() record.Command, h *history, twins []*twin) {
 	s := g.s
-	now, blocked := g.advance(), s.blockedStamps()
+	now, blocked := g.advance(), s.blockedContentVersions()
 	s.Advance(now)
 	if err := h.record(s, &record.Tick{}, s.effects); err != nil {
 		t.Fatalf("advance: %v", err)
@@ -374,7 +374,7 @@ func step(t *rapid.T, g *traffic, next func() record.Command, h *history, twins 
 	if err := blocked.check(s); err != nil {
 		t.Fatalf("advance: %v", err)
 	}
-	began, blocked := len(s.effects), s.blockedStamps()
+	began, blocked := len(s.effects), s.blockedContentVersions()
 	starved := g.starves && g.one(2)
 	if starved {
 		s.useUpPortions()

@@ -36,7 +36,7 @@ func (s *State) completeCurrent(t *record.Task, c *record.Complete) record.Resul
 			s.revokeTransaction(t)
 			return record.Refuse(record.Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", c.Attempt, c.Task)
 		}
-		s.namespaces.CompleteStamps(t, c.Access)
+		s.namespaces.CompleteContentVersions(t, c.Access)
 	}
 	if s.exceedsEntry(c, n) {
 		return s.postponeReport(t)

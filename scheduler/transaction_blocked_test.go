@@ -26,7 +26,7 @@ func TestWaitWithATime(t *testing.T) {
 			s := newScene(t, 1)
 			s.do(&record.RaiseLevel{Level: since.WaitingHandlers})
 			s.submit("t", "", record.Timing{})
-			report := s.state.reportOf("t", record.Blocked, &record.Access{Reads: []record.Stamp{s.state.Stamp("a")}})
+			report := s.state.reportOf("t", record.Blocked, &record.Access{Reads: []record.ContentVersion{s.state.ContentVersion("a")}})
 			report.Until = s.state.Today() + 60*record.Second
 			s.do(report)
 			s.reload()

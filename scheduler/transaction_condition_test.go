@@ -76,7 +76,7 @@ func (m *channelModel) run() bool {
 		report.Condition, apply = record.Condition{Channel: true}, func() { m.values = append(m.values, op) }
 	}
 	if x.IsTransaction() {
-		report.Access = &record.Access{Reads: m.s.stamps([]string{"pipe"}), Writes: []record.Write{writeOf("pipe", 1)}}
+		report.Access = &record.Access{Reads: m.s.contentVersions([]string{"pipe"}), Writes: []record.Write{writeOf("pipe", 1)}}
 	} else {
 		report.Delta = writeOf("pipe", 1).Delta
 	}
@@ -174,7 +174,7 @@ func TestGrantedCommitSucceeds(t *testing.T) {
 				s.Step(s.reportOf(first.ID, record.Stopped, nil))
 			}
 		}
-		a := &record.Access{Reads: s.stamps(x.PlaceNames())}
+		a := &record.Access{Reads: s.contentVersions(x.PlaceNames())}
 		for _, name := range x.PlaceNames() {
 			a.Writes = append(a.Writes, writeOf(name, 2))
 		}

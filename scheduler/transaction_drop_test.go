@@ -35,8 +35,8 @@ func TestRemovalLeavesNothing(t *testing.T) {
 				report.Delta.Put = []record.Item{item}
 				s.Step(report)
 			}
-			if s.Stamp(name).Version != 2 {
-				t.Fatalf("namespace %s has the stamp %+v", name, s.Stamp(name))
+			if s.ContentVersion(name).Version != 2 {
+				t.Fatalf("namespace %s has the stamp %+v", name, s.ContentVersion(name))
 			}
 			submitted(t, s, record.Submit{ID: name}, record.OK, "")
 			s.Step(s.reportOf(name, record.Success, dropOf(name)))

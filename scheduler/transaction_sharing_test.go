@@ -13,23 +13,24 @@ import (
 // This file adds transactions and blocked tasks to the random traffic, the invariants and the
 // transcripts.
 
-func (s *State) stamps(names []string) (list []record.Stamp) {
+func (s *State) contentVersions(names []string) (list []record.ContentVersion) {
 	for _, name := range names {
-		list = append(list, s.Stamp(name))
+		list = append(list, s.ContentVersion(name))
 	}
 	return list
 }
 
 func sumOfVersions(s *State, t *record.Task) (sum uint64) {
-	for _, r := range s.stamps(t.Namespaces()) {
+	for _, r := range s.contentVersions(t.Namespaces()) {
 		sum += r.Version
 	}
 	return sum
 }
 
-// stampsInSeries returns the reads of a transaction whose worker has passed the namespaces on correctly.
-func stampsInSeries(s *State, t *record.Task) []record.Stamp {
-	reads := s.stamps(t.Namespaces())
+// contentVersionsInSeries returns the reads of a transaction whose worker has passed the namespaces
+// on correctly.
+func contentVersionsInSeries(s *State, t *record.Task) []record.ContentVersion {
+	reads := s.contentVersions(t.Namespaces())
 	for i := range reads {
 		reads[i].Changed = 0
 	}
@@ -52,7 +53,7 @@ func importing(reads, writes []string) *record.Sharing {
 
 // share adds transactions and waits to the traffic. Most states get the necessary level at once.
 func (g *traffic) share() {
-	g.reads = map[record.AttemptRef][]record.Stamp{}
+	g.reads = map[record.AttemptRef][]record.ContentVersion{}
 	if !g.one(8) {
 		g.s.Step(&record.RaiseLevel{Level: since.Transactions})
 	}
@@ -72,14 +73,14 @@ func (g *traffic) others(own string) []string {
 func (g *traffic) sharingCommand() record.Command {
 	for _, t := range g.s.tasks.ByID {
 		if a := (record.AttemptRef{Task: t.ID, Number: t.Attempt}); t.State == record.Running && t.IsTransaction() && g.reads[a] == nil {
-			g.reads[a] = g.s.stamps(t.Namespaces())
+			g.reads[a] = g.s.contentVersions(t.Namespaces())
 		}
 	}
 	var c record.Command
 	switch {
 	case g.one(25):
 		g.ids++
-		return g.access(g.s.stamps(g.others(""))).CommitTask(fmt.Sprint("t", g.ids))
+		return g.access(g.s.contentVersions(g.others(""))).CommitTask(fmt.Sprint("t", g.ids))
 	case g.s.Level == since.Transactions && g.one(100):
 		return &record.RaiseLevel{Level: record.NewestLevel}
 	case g.s.Level >= since.Reservations && g.one(15):
@@ -115,7 +116,7 @@ func (g *traffic) reservation() record.Command {
 	if g.one(3) {
 		return record.Reserve(t.ID, t.Namespaces())
 	}
-	return g.access(g.s.stamps(t.Namespaces())).CommitTask(t.ID)
+	return g.access(g.s.contentVersions(t.Namespaces())).CommitTask(t.ID)
 }
 
 func (g *traffic) addImports(c *record.Submit) {
@@ -141,7 +142,7 @@ func (g *traffic) addImports(c *record.Submit) {
 }
 
 // access returns an access that writes some of its reads. It is rarely invalid.
-func (g *traffic) access(reads []record.Stamp) *record.Access {
+func (g *traffic) access(reads []record.ContentVersion) *record.Access {
 	a := &record.Access{Reads: reads}
 	for _, r := range reads {
 		if g.one(2) {
@@ -171,20 +172,20 @@ func (g *traffic) addAccess(c *record.Complete) {
 	t := g.s.tasks.ByID[c.Task]
 	reads := g.reads[record.AttemptRef{Task: t.ID, Number: t.Attempt}]
 	if t.InAdvance() && !g.one(10) {
-		reads, c.BaseVersion = stampsInSeries(g.s, t), sumOfVersions(g.s, t)
+		reads, c.BaseVersion = contentVersionsInSeries(g.s, t), sumOfVersions(g.s, t)
 	}
 	switch k := g.rnd.IntN(20); {
 	case k < 4:
 		c.Status = record.Blocked
 		if g.s.Level >= since.WaitingHandlers && t.Namespace == "" && g.one(2) { // like a handler
-			c.Access = &record.Access{Reads: g.s.stamps(g.others(""))}
+			c.Access = &record.Access{Reads: g.s.contentVersions(g.others(""))}
 			c.Until = g.s.Today() + g.rnd.Int64N(5*record.Second) - record.Second
 			return
 		}
 	case k < 6:
-		c.Status, reads = record.Incomplete, slices.Concat(reads, g.s.stamps(g.others(t.Namespace)))
+		c.Status, reads = record.Incomplete, slices.Concat(reads, g.s.contentVersions(g.others(t.Namespace)))
 	case k < 7, k < 12 && len(t.Namespaces()) == 0: // like a handler
-		reads = g.s.stamps(g.others(""))
+		reads = g.s.contentVersions(g.others(""))
 	case k >= 16:
 		c.Status = record.Failure
 	}
@@ -326,24 +327,25 @@ func checkBlocked(s *State) error {
 	return nil
 }
 
-// awaitedStamps has the stamps of the namespaces of each blocked task before a step.
-type awaitedStamps map[*record.Task][]record.Stamp
+// awaitedContentVersions has the content versions of the namespaces of each blocked task before a
+// step.
+type awaitedContentVersions map[*record.Task][]record.ContentVersion
 
-func (s *State) blockedStamps() awaitedStamps {
-	all := awaitedStamps{}
+func (s *State) blockedContentVersions() awaitedContentVersions {
+	all := awaitedContentVersions{}
 	for _, t := range s.live.Where((*record.Task).Blocked) {
-		all[t] = s.stamps(t.Namespaces())
+		all[t] = s.contentVersions(t.Namespaces())
 	}
 	return all
 }
 
 // check checks that the step has lost no wake-up. A task with a guard can stay blocked if another task
 // with that guard is on its way.
-func (all awaitedStamps) check(s *State) error {
+func (all awaitedContentVersions) check(s *State) error {
 	for t, was := range all {
-		for _, stamp := range was {
-			willWake := s.pending.Changed.Has(stamp.Namespace)
-			if t.Blocked() && stamp != s.Stamp(stamp.Namespace) && !willWake && !hasScout(s, t, stamp.Namespace) {
+		for _, contentVersion := range was {
+			willWake := s.pending.Changed.Has(contentVersion.Namespace)
+			if t.Blocked() && contentVersion != s.ContentVersion(contentVersion.Namespace) && !willWake && !hasScout(s, t, contentVersion.Namespace) {
 				return fmt.Errorf("task %s is still blocked after a change", t.ID)
 			}
 		}
@@ -366,7 +368,7 @@ func (p *player) take() []string {
 		}
 		delete(p.reads, e.Task.ID)
 		if e.Task.IsTransaction() {
-			p.reads[e.Task.ID] = p.s.stamps(e.Task.Namespaces())
+			p.reads[e.Task.ID] = p.s.contentVersions(e.Task.Namespaces())
 		}
 	}
 	for _, check := range []func(*State) error{checkTasks, checkLines, checkBlocked, checkReady} {
@@ -380,7 +382,7 @@ func (p *player) take() []string {
 func (p *player) access(id string) *record.Access {
 	a := &record.Access{Reads: slices.Clone(p.reads[id])}
 	for _, name := range p.f.list("lacks") {
-		a.Reads = append(a.Reads, record.Stamp{Namespace: name})
+		a.Reads = append(a.Reads, record.ContentVersion{Namespace: name})
 	}
 	writes, drops := p.f.list("writes"), p.f.list("drops")
 	for _, name := range writes {
@@ -397,7 +399,7 @@ func (p *player) access(id string) *record.Access {
 
 func (p *player) addAccess(c *record.Complete) {
 	if t := p.s.Task(c.Task); t != nil && t.InAdvance() {
-		p.reads[t.ID] = stampsInSeries(p.s, t)
+		p.reads[t.ID] = contentVersionsInSeries(p.s, t)
 	}
 	switch {
 	case p.f.has("blocked"):

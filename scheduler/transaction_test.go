@@ -33,7 +33,7 @@ func sharingState() *State {
 func (s *State) reportOf(id string, status record.Status, a *record.Access) *record.Complete {
 	t := s.Task(id)
 	return &record.Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch,
-		BaseVersion: s.Stamp(t.Home()).Version, Status: status, Access: a}
+		BaseVersion: s.ContentVersion(t.Home()).Version, Status: status, Access: a}
 }
 
 func writeOf(namespace string, size int) record.Write {
@@ -58,7 +58,7 @@ func TestImportLimits(t *testing.T) {
 	submitted(t, s, record.Submit{ID: "t", Namespace: "a", Kind: record.Commit, Options: with("b")}, record.Invalid, "do not suit")
 	submitted(t, s, record.Submit{ID: "t", Kind: record.Commit}, record.Invalid, "do not suit")
 	submitted(t, s, record.Submit{ID: "t", Options: with(numberedNames(record.MaxImports)...)}, record.OK, "")
-	s.Step(s.reportOf("t", record.Incomplete, &record.Access{Reads: []record.Stamp{{Namespace: "more"}}}))
+	s.Step(s.reportOf("t", record.Incomplete, &record.Access{Reads: []record.ContentVersion{{Namespace: "more"}}}))
 	wantRefusal(t, s.Task("t"), record.Limit, fmt.Sprint(record.MaxImports))
 
 	submitted(t, s, record.Submit{ID: "malformed", Kind: record.Commit, Body: []byte{9}, Options: with("a")}, record.OK, "")
@@ -142,7 +142,7 @@ func TestPatternsLimitImports(t *testing.T) {
 	reader := func(id, name string) *record.Submit {
 		return &record.Submit{ID: id, Kind: record.Run, Options: &record.TaskOptions{Sharing: importing([]string{name}, nil)}}
 	}
-	read, write := &record.Access{Reads: []record.Stamp{{Namespace: "a"}}}, &record.Access{Writes: []record.Write{writeOf("a", 1)}}
+	read, write := &record.Access{Reads: []record.ContentVersion{{Namespace: "a"}}}, &record.Access{Writes: []record.Write{writeOf("a", 1)}}
 	s.want(record.Denied, bob, reader("x", "a"))
 	s.want(record.Denied, bob, read.CommitTask("x"))
 	s.want(record.Denied, bob, write.CommitTask("x"))
@@ -161,7 +161,7 @@ func TestPatternsLimitImports(t *testing.T) {
 	wantRefusal(t, s.state.Task("undeclared"), record.Denied, "namespace")
 
 	s.want(record.OK, bob, reader("parent", "b"))
-	s.want(record.OK, "", s.state.reportOf("parent", record.Incomplete, &record.Access{Reads: []record.Stamp{{Namespace: "b2"}}}))
+	s.want(record.OK, "", s.state.reportOf("parent", record.Incomplete, &record.Access{Reads: []record.ContentVersion{{Namespace: "b2"}}}))
 	if x := s.state.Task("parent"); x.State != record.Running || !x.Uses("b2") {
 		t.Errorf("after discovering a namespace of its token the task is %s %q", x.State, x.Causes)
 	}
@@ -171,17 +171,18 @@ func TestPatternsLimitImports(t *testing.T) {
 	}
 }
 
-// TestStampsNeverRepeat drops and creates namespaces while the clock stands still or creeps.
-func TestStampsNeverRepeat(t *testing.T) {
-	s, seen := sharingState(), map[record.Stamp]bool{}
+// TestContentVersionsNeverRepeat drops and creates namespaces while the clock stands still or
+// creeps.
+func TestContentVersionsNeverRepeat(t *testing.T) {
+	s, seen := sharingState(), map[record.ContentVersion]bool{}
 	for i := range 40 {
 		s.Advance(record.Second + int64(i*i/32))
 		s.Step((&record.Access{Writes: []record.Write{writeOf("a", 1), writeOf("b", 1)}}).CommitTask(fmt.Sprint("create", i)))
 		for _, name := range []string{"a", "b"} {
-			if x := s.Stamp(name); x.Version != 1 || seen[x] {
+			if x := s.ContentVersion(name); x.Version != 1 || seen[x] {
 				t.Fatalf("round %d has the stamp %+v", i, x)
 			}
-			seen[s.Stamp(name)] = true
+			seen[s.ContentVersion(name)] = true
 			submitted(t, s, record.Submit{ID: fmt.Sprint("drop", name, i), Namespace: name, Kind: record.Drop}, record.OK, "")
 			s = mustLoad(s.settled())
 		}

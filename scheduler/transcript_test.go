@@ -85,7 +85,7 @@ func TestTranscripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p := &player{s: mustLoad(plainRecords{}), t: t, reads: map[string][]record.Stamp{}}
+			p := &player{s: mustLoad(plainRecords{}), t: t, reads: map[string][]record.ContentVersion{}}
 			is := p.play(string(was))
 			if *update {
 				if err := os.WriteFile(file, []byte(is), 0o644); err != nil {
@@ -108,7 +108,7 @@ type player struct {
 	t *testing.T
 	f fields
 
-	reads map[string][]record.Stamp // by task
+	reads map[string][]record.ContentVersion // by task
 }
 
 // fields are the words of a command line.
@@ -212,7 +212,7 @@ func (p *player) do() (out []string) {
 		}
 		return out
 	case "read":
-		p.reads[p.f.words[1]] = p.s.stamps(p.f.words[2:])
+		p.reads[p.f.words[1]] = p.s.contentVersions(p.f.words[2:])
 		return nil
 	case "line":
 		return p.lines()

@@ -156,7 +156,7 @@ func (s *State) loseResumably(worker string, lose func() record.Result) record.R
 	r := lose()
 	for i, t := range tasks {
 		if t.State == record.Queued {
-			t.EnsureOptions().Resumable = &record.Resumable{Seq: s.Seq, Stamps: s.namespaces.StampsOf(t), Blamed: t.Losses > losses[i], InAdvance: inAdvance[i]}
+			t.EnsureOptions().Resumable = &record.Resumable{Seq: s.Seq, ContentVersions: s.namespaces.ContentVersionsOf(t), Blamed: t.Losses > losses[i], InAdvance: inAdvance[i]}
 			s.touch(t)
 		}
 	}
@@ -191,7 +191,7 @@ func (s *State) resumeHeld(c *record.WorkerUp) bool {
 		if lost.InAdvance && t.Standing() == record.Aside { // an attempt of a series needs all its places
 			continue
 		}
-		if lost.Seq >= newest && lost.Stamps == s.namespaces.StampsOf(t) && s.keepsTurn(t) && w.Place.CanResume(&t.Placing) && s.mayReceiveInputs(w, t) {
+		if lost.Seq >= newest && lost.ContentVersions == s.namespaces.ContentVersionsOf(t) && s.keepsTurn(t) && w.Place.CanResume(&t.Placing) && s.mayReceiveInputs(w, t) {
 			s.resume(t, w, lost)
 		}
 	}

@@ -100,7 +100,7 @@ func TestPatternsSelectTasks(t *testing.T) {
 	}
 
 	// An attempt can ask for a further namespace, but cannot change one that it has not received.
-	s.want(record.OK, sales, s.state.reportOf("own", record.Incomplete, &record.Access{Reads: []record.Stamp{{Namespace: "b2"}}}))
+	s.want(record.OK, sales, s.state.reportOf("own", record.Incomplete, &record.Access{Reads: []record.ContentVersion{{Namespace: "b2"}}}))
 	s.wantOn("", "own")
 	s.want(record.OK, sales, s.state.reportOf("imports-own", record.Success, &record.Access{Writes: []record.Write{writeOf("b3", 1)}}))
 	wantRefusal(t, s.state.Task("imports-own"), record.Denied, "does not import")

@@ -91,7 +91,7 @@ func (l *liveAttempt) checkRepeatable() error {
 	}
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	if len(tx.snapshot.stamps)+len(tx.sets) > 0 {
+	if len(tx.snapshot.contentVersions)+len(tx.sets) > 0 {
 		return errors.New("the attempt has used its transaction, which a later attempt would not repeat: use it after the last checkpoint")
 	}
 	return nil

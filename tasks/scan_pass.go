@@ -161,7 +161,7 @@ func (s *Scan) fetchPage(ctx context.Context, from int, typesOnly bool) (page []
 			row := page[len(page)-1]
 			row.snapshot.values[variableName{row.Namespace, keys[done].Key}] = replyOf(r, v)
 			if i < len(list.Stamps) && list.Stamps[i].Namespace != "" {
-				row.Exists, row.snapshot.stamps[row.Namespace] = list.Stamps[i].Version > 0, list.Stamps[i]
+				row.Exists, row.snapshot.contentVersions[row.Namespace] = list.Stamps[i].Version > 0, list.Stamps[i]
 			}
 			done++
 		}
@@ -173,7 +173,7 @@ func (s *Scan) fetchPage(ctx context.Context, from int, typesOnly bool) (page []
 // part returns a snapshot of the same moment without values, which another goroutine can use.
 func (s *snapshot) part() *snapshot {
 	part := *s
-	part.stamps, part.values = map[string]*api.Stamp{}, map[variableName]*api.Reply{}
+	part.contentVersions, part.values = map[string]*api.Stamp{}, map[variableName]*api.Reply{}
 	return &part
 }
 

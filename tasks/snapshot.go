@@ -22,28 +22,28 @@ type variableName struct{ namespace, key string }
 // namespaces of the earlier ones are unchanged. If they have changed, the node answers from the index
 // that it has pinned for the snapshot; without one, the snapshot is outdated.
 //
-// The snapshot of a scan can instead hold its index. Its requests then need no stamps.
+// The snapshot of a scan can instead hold its index. Its requests then need no content versions.
 type snapshot struct {
-	c        *Client
-	task     string // ID of the task whose handler reads, or empty
-	denied   bool   // the token of that task does not apply to a namespace in stamps
-	stale    bool
-	mayHold  bool   // the reader can hold the namespaces
-	pin      bool   // ask the node to keep the index; that costs more, so first tries do not
-	pinned   bool   // the node keeps it
-	scan     uint64 // with pin: ask the node to hold the index for the scan with this random number
-	held     bool   // the node holds it; those of release 0.11 only pin it
-	inLoop   bool   // a loop runs in one of the namespaces
-	index    uint64
-	stamps   map[string]*api.Stamp
-	values   map[variableName]*api.Reply
-	outdated *atomic.Bool // the farm no longer has a value that the snapshot needs
+	c               *Client
+	task            string // ID of the task whose handler reads, or empty
+	denied          bool   // the token of that task does not apply to a namespace in content versions
+	stale           bool
+	mayHold         bool   // the reader can hold the namespaces
+	pin             bool   // ask the node to keep the index; that costs more, so first tries do not
+	pinned          bool   // the node keeps it
+	scan            uint64 // with pin: ask the node to hold the index for the scan with this random number
+	held            bool   // the node holds it; those of release 0.11 only pin it
+	inLoop          bool   // a loop runs in one of the namespaces
+	index           uint64
+	contentVersions map[string]*api.Stamp
+	values          map[variableName]*api.Reply
+	outdated        *atomic.Bool // the farm no longer has a value that the snapshot needs
 }
 
 var errOutdated = fmt.Errorf("%w: a namespace has changed since the first read", ErrConflict)
 
 func newSnapshot(c *Client, stale bool) *snapshot {
-	return &snapshot{c: c, stale: stale, stamps: map[string]*api.Stamp{}, values: map[variableName]*api.Reply{}, outdated: new(atomic.Bool)}
+	return &snapshot{c: c, stale: stale, contentVersions: map[string]*api.Stamp{}, values: map[variableName]*api.Reply{}, outdated: new(atomic.Bool)}
 }
 
 // lose marks the snapshot as outdated, and returns errOutdated.
@@ -94,15 +94,15 @@ func (s *snapshot) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool
 		s.index, s.pinned, s.held = list.GetIndex(), list.GetPinned(), list.GetHeld()
 	}
 	if !s.held {
-		s.keepStamps(list)
+		s.keepContentVersions(list)
 	}
 	return r, nil
 }
 
-func (s *snapshot) keepStamps(list *api.VariableList) {
-	for _, stamp := range list.GetStamps() {
-		if stamp.Namespace != "" {
-			s.stamps[stamp.Namespace] = stamp
+func (s *snapshot) keepContentVersions(list *api.VariableList) {
+	for _, contentVersion := range list.GetStamps() {
+		if contentVersion.Namespace != "" {
+			s.contentVersions[contentVersion.Namespace] = contentVersion
 		}
 	}
 }
@@ -111,7 +111,7 @@ func (s *snapshot) keepStamps(list *api.VariableList) {
 func (s *snapshot) keep(keys []*api.GetKey, r *api.Reply) (rest []*api.GetKey) {
 	values := r.GetVariables().GetValues()
 	for i, v := range values {
-		if v.Error.GetCode() == api.Code_DENIED && s.stamps[keys[i].Namespace] != nil {
+		if v.Error.GetCode() == api.Code_DENIED && s.contentVersions[keys[i].Namespace] != nil {
 			s.denied = true
 		}
 		s.values[variableName{keys[i].Namespace, keys[i].Key}] = replyOf(r, v)
@@ -124,19 +124,19 @@ func replyOf(list *api.Reply, v *api.VariableOrError) *api.Reply {
 	return &api.Reply{Age: list.Age, Error: v.Error, Result: &api.Reply_Variable{Variable: v.Variable}}
 }
 
-// conditions returns the stamps that must be current for a read. If the read has a new namespace,
-// the snapshot advances to the newest index, at which all earlier reads must still hold.
+// conditions returns the content versions that must be current for a read. If the read has a new
+// namespace, the snapshot advances to the newest index, at which all earlier reads must still hold.
 func (s *snapshot) conditions(keys []*api.GetKey) (unchanged []*api.Stamp, advances bool) {
 	for _, k := range keys {
-		if s.stamps[k.Namespace] == nil {
+		if s.contentVersions[k.Namespace] == nil {
 			return s.reads(), true
 		}
-		unchanged = append(unchanged, s.stamps[k.Namespace])
+		unchanged = append(unchanged, s.contentVersions[k.Namespace])
 	}
 	return unchanged, s.index == 0
 }
 
-func (s *snapshot) reads() []*api.Stamp { return slices.Collect(maps.Values(s.stamps)) }
+func (s *snapshot) reads() []*api.Stamp { return slices.Collect(maps.Values(s.contentVersions)) }
 
 func (s *snapshot) request(ctx context.Context, q *api.ReadVariables) (*api.Reply, error) {
 	if s.pinned {
@@ -174,7 +174,7 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 	if s.stale && s.pinned { // only the leader runs tasks at a pinned index
 		return nil, s.lose()
 	}
-	check := &api.ReadVariables{Unchanged: []*api.Stamp{s.stamps[t.Namespace]}}
+	check := &api.ReadVariables{Unchanged: []*api.Stamp{s.contentVersions[t.Namespace]}}
 	if s.mayHold || s.pinned { // a task in the namespace would wait for the reader, and sees only the present
 		t.Namespace, t.Source = "", fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+t.Namespace, t.Source)
 		if s.c.conn.DefaultEngine != "" {

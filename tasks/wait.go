@@ -92,7 +92,7 @@ func (l *liveAttempt) uncommitted() (changes string, hasRead bool) {
 	if tx != nil {
 		tx.mu.Lock()
 		defer tx.mu.Unlock()
-		hasRead = len(tx.snapshot.stamps) > 0
+		hasRead = len(tx.snapshot.contentVersions) > 0
 		if len(tx.sets) > 0 {
 			parts = append(parts, fmt.Sprintf("the attempt's writes (%d)", len(tx.sets)))
 		}

@@ -36,17 +36,17 @@ func ImportsOf(s *api.Submit) []string {
 	return (&record.TaskOptions{Sharing: sharingOf(s.GetWork().GetSource())}).ImportNames()
 }
 
-// Stamp returns the stamp of the current content of a namespace.
-func Stamp(s *scheduler.State, name string) *api.Stamp {
-	x := s.Stamp(name)
+// ContentVersion returns the version of the current content of a namespace.
+func ContentVersion(s *scheduler.State, name string) *api.Stamp {
+	x := s.ContentVersion(name)
 	return &api.Stamp{Namespace: name, Version: x.Version, Changed: uint64(x.Changed)}
 }
 
-// Stamps converts stamps for the scheduler.
-func Stamps(list []*api.Stamp) []record.Stamp {
-	out := make([]record.Stamp, len(list))
+// ContentVersions converts content versions for the scheduler.
+func ContentVersions(list []*api.Stamp) []record.ContentVersion {
+	out := make([]record.ContentVersion, len(list))
 	for i, x := range list {
-		out[i] = record.Stamp{Namespace: x.GetNamespace(), Version: x.GetVersion(), Changed: int64(x.GetChanged())}
+		out[i] = record.ContentVersion{Namespace: x.GetNamespace(), Version: x.GetVersion(), Changed: int64(x.GetChanged())}
 	}
 	return out
 }
@@ -56,7 +56,7 @@ func Access(a *api.Access) (*record.Access, error) {
 	if len(a.Sets) > 0 {
 		return nil, errors.New("this farm has no namespaces")
 	}
-	out := &record.Access{Reads: Stamps(a.Reads)}
+	out := &record.Access{Reads: ContentVersions(a.Reads)}
 	for _, w := range a.Writes {
 		d, err := Delta(w.GetPut(), w.GetDelete())
 		if err != nil {

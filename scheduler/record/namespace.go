@@ -109,9 +109,9 @@ func (it *Item) Record(version uint64) []byte {
 	return append(wire.AppendUint([]byte{RecordVersion}, version), it.Value...)
 }
 
-// Stamp identifies one content of a namespace. The version alone does not, because it begins again
-// after a Drop. Both numbers are 0 if the namespace does not exist.
-type Stamp struct {
+// ContentVersion identifies one content of a namespace. The version alone does not, because it
+// begins again after a Drop. Both numbers are 0 if the namespace does not exist.
+type ContentVersion struct {
 	Namespace string
 	Version   uint64
 	Changed   int64 // Namespace.Changed

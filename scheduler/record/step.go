@@ -439,7 +439,7 @@ func (t *Task) IsSet() bool { return t.Kind == Patch || t.Kind == PatchChunks }
 // They all get their turn when its client commits it, and fail if that client is gone.
 func Rendezvous(id, namespace string) *Submit {
 	var t Task
-	t.AddImports(&Access{Reads: []Stamp{{Namespace: namespace}}})
+	t.AddImports(&Access{Reads: []ContentVersion{{Namespace: namespace}}})
 	t.EnsureOptions().Within = ReservationLease
 	return &Submit{ID: id, Kind: Commit, Options: t.Options}
 }

@@ -155,7 +155,7 @@ type Write struct {
 
 // Access lists the reads and writes of a transaction. It needs the level Transactions.
 type Access struct {
-	Reads  []Stamp
+	Reads  []ContentVersion
 	Writes []Write // sorted by namespace
 }
 
@@ -190,7 +190,7 @@ func (w *Write) OnlyDrops() bool { return w.Drop && w.Delta.Empty() }
 func ReadAccess(r *wire.Reader) *Access {
 	a := &Access{}
 	for range r.Count() {
-		a.Reads = append(a.Reads, Stamp{r.String(), r.Uint(), r.Int()})
+		a.Reads = append(a.Reads, ContentVersion{r.String(), r.Uint(), r.Int()})
 	}
 	for range r.Count() {
 		w := Write{Namespace: r.String(), Delta: readChange(r)}

@@ -99,14 +99,14 @@ func (t *Task) SetStarted(now int64) {
 
 // Resumable describes the last attempt of a queued task, which has ended only because its worker was lost.
 type Resumable struct {
-	Seq       uint64 // Counters.Seq at the loss
-	Stamps    string // hash of the stamps of the task's namespaces at the loss; empty if it has none
-	Blamed    bool   // the loss has counted against the task
-	InAdvance bool   // see Task.InAdvance
+	Seq             uint64 // Counters.Seq at the loss
+	ContentVersions string // hash of the content versions of the task's namespaces at the loss; empty if it has none
+	Blamed          bool   // the loss has counted against the task
+	InAdvance       bool   // see Task.InAdvance
 }
 
 func (x *Resumable) append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendBool(wire.AppendString(wire.AppendUint(b, x.Seq), x.Stamps), x.Blamed), x.InAdvance)
+	return wire.AppendBool(wire.AppendBool(wire.AppendString(wire.AppendUint(b, x.Seq), x.ContentVersions), x.Blamed), x.InAdvance)
 }
 
 func readResumable(r *wire.Reader) *Resumable {

@@ -82,8 +82,9 @@ func (t *Tracker) endCalls(a *Attempt) {
 
 // basisOf returns a hash of the parts of an assignment that can differ between the attempts of a
 // task: its imports and the results of its dependencies. The scheduler adds a namespace that the
-// worker keeps, and the stamps of a transaction that it has assigned in advance. In a store
-// interval the version does not identify the namespace, so the hash includes the working copy.
+// worker keeps, and the content versions of a transaction that it has assigned in advance. In a
+// store interval the version does not identify the namespace, so the hash includes the working
+// copy.
 func basisOf(in *api.Assign) []byte {
 	interval := in.Step.GetStretch()
 	if in.Shared == nil && len(in.After) == 0 && interval == 0 {

@@ -68,8 +68,8 @@ func (t *Tracker) passOn(a *Attempt) {
 	t.pushNew(t.queueFor(next), candidate{attempt: next})
 }
 
-// afterWrites returns namespaces as they are after some writes, and the size of their items in bytes. It changes
-// neither argument. The stamps keep their old times.
+// afterWrites returns namespaces as they are after some writes, and the size of their items in
+// bytes. It changes neither argument. The content versions keep their old times.
 func afterWrites(before []*api.SharedNamespace, writes []*api.NamespaceDelta) (after []*api.SharedNamespace, size int) {
 	byName := make(map[string]*api.NamespaceDelta, len(writes))
 	for _, w := range writes {

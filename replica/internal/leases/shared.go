@@ -51,7 +51,7 @@ func (x *Session) sharedNamespaces(s *scheduler.State, t *record.Task) *api.Shar
 		return out
 	}
 	for _, name := range names {
-		out.Namespaces = append(out.Namespaces, &api.SharedNamespace{Stamp: apiconv.Stamp(s, name), Items: itemsSince(s, name, 0)})
+		out.Namespaces = append(out.Namespaces, &api.SharedNamespace{Stamp: apiconv.ContentVersion(s, name), Items: itemsSince(s, name, 0)})
 	}
 	return out
 }

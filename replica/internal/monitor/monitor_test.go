@@ -142,7 +142,7 @@ func TestFiguresOfReruns(t *testing.T) {
 	}
 	attempt := func(number uint32, status record.Status) *record.Complete {
 		c := report("a", number, status, "")
-		c.Access = &record.Access{Reads: []record.Stamp{o.state.Stamp("read")}}
+		c.Access = &record.Access{Reads: []record.ContentVersion{o.state.ContentVersion("read")}}
 		return c
 	}
 	o.apply(0, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2}, submit("a", "q", atOnce))

@@ -30,7 +30,7 @@ func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 		if q.At != 0 {
 			l.moment = n.store.FSM.Moment(q.At)
 			isLost = l.moment == nil
-			l.existed = func(name string) bool { return n.shownAt(s, q.At, []string{name}).Stamp(name).Version > 0 }
+			l.existed = func(name string) bool { return n.shownAt(s, q.At, []string{name}).ContentVersion(name).Version > 0 }
 		}
 		switch {
 		case isLost:

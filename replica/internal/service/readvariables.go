@@ -51,10 +51,10 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 		if err = values.CheckRights(now, q.GetUnchanged(), c.By); err != nil {
 			return
 		}
-		if (s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "") && q.GetAt() != 0 {
+		if (s == nil || s.Outdated(apiconv.ContentVersions(q.GetUnchanged())) != "") && q.GetAt() != 0 {
 			s, out.Index, out.Pinned = stateAt(q.At), q.At, true
 		}
-		if s == nil || s.Outdated(apiconv.Stamps(q.GetUnchanged())) != "" {
+		if s == nil || s.Outdated(apiconv.ContentVersions(q.GetUnchanged())) != "" {
 			err = values.ErrChanged
 			return
 		}
@@ -122,22 +122,22 @@ func namesOf(q *api.ReadVariables) (names []string) {
 	for _, k := range q.GetKeys() {
 		names = append(names, k.Namespace)
 	}
-	for _, stamp := range q.GetUnchanged() {
-		names = append(names, stamp.Namespace)
+	for _, contentVersion := range q.GetUnchanged() {
+		names = append(names, contentVersion.Namespace)
 	}
 	return names
 }
 
-// addVariables adds the stamps of all keys to an answer, and as many values as fit. check returns the
-// reason why the caller cannot read a namespace.
+// addVariables adds the content versions of all keys to an answer, and as many values as fit. check
+// returns the reason why the caller cannot read a namespace.
 func (n *Service) addVariables(out *api.VariableList, now, s *scheduler.State, keys []*api.GetKey, check func(name string) *api.Error) {
 	size := 0
 	for _, k := range keys {
-		stamp, r := &api.Stamp{}, &api.VariableOrError{Error: check(k.Namespace)}
+		contentVersion, r := &api.Stamp{}, &api.VariableOrError{Error: check(k.Namespace)}
 		if r.Error == nil {
-			stamp = apiconv.Stamp(s, k.Namespace)
+			contentVersion = apiconv.ContentVersion(s, k.Namespace)
 		}
-		out.Stamps = append(out.Stamps, stamp)
+		out.Stamps = append(out.Stamps, contentVersion)
 		if size > maxReadBytes {
 			continue
 		}

@@ -53,16 +53,16 @@ func (n *Service) readPage(out *api.VariableList, q *api.ReadVariables, caller s
 			}
 			s := n.shownAt(now, out.Index, slices.Compact(namesOf(&api.ReadVariables{Keys: keys})))
 			for i := 0; i < len(keys) && size <= maxReadBytes; i++ {
-				stamp, r := &api.Stamp{}, &api.VariableOrError{Error: values.CheckNamespace(now, keys[i].Namespace, caller)}
+				contentVersion, r := &api.Stamp{}, &api.VariableOrError{Error: values.CheckNamespace(now, keys[i].Namespace, caller)}
 				if r.Error == nil {
-					stamp = apiconv.Stamp(s, keys[i].Namespace)
+					contentVersion = apiconv.ContentVersion(s, keys[i].Namespace)
 					r.Variable, r.Error = n.encodedVariable(now, s, keys[i])
 				}
 				size += readCost(r)
 				if v := r.Variable; v != nil && q.TypesOnly {
 					r.Variable = &api.Variable{Type: v.Type, Version: v.Version}
 				}
-				out.Stamps, out.Values = append(out.Stamps, stamp), append(out.Values, r)
+				out.Stamps, out.Values = append(out.Stamps, contentVersion), append(out.Values, r)
 			}
 		})
 		isFull := size > maxReadBytes || len(out.Values) == len(q.Keys)

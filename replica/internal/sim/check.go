@@ -385,7 +385,7 @@ func (c *checker) priorState(cmd record.Command) (b priorState) {
 		}
 		b.valid = k != nil && k.has(attemptID{x.Worker, x.Incarnation, x.Task, x.Attempt}) &&
 			c.workers[x.Worker] == x.Incarnation && (k.home() == "" || k.epoch == x.Epoch && c.version(k.namespace) == x.BaseVersion)
-		b.outdated = x.Access != nil && slices.ContainsFunc(x.Access.Reads, func(r record.Stamp) bool { return r != c.state.Stamp(r.Namespace) })
+		b.outdated = x.Access != nil && slices.ContainsFunc(x.Access.Reads, func(r record.ContentVersion) bool { return r != c.state.ContentVersion(r.Namespace) })
 		b.outdated = b.outdated && !(b.valid && k.inAdvance) // see checkAdvanceReport
 	}
 	return b

@@ -61,7 +61,7 @@ func (x *execution) seen() (b []byte) {
 	if x.Namespace != nil {
 		b = fmt.Append(b, x.cachedItems())
 	}
-	if x.Shared != nil { // without the times of the stamps, which a transaction in a series does not know
+	if x.Shared != nil { // without the times of the content versions, which a transaction in a series does not know
 		versions := map[string]uint64{}
 		for _, n := range x.Shared.Namespaces {
 			versions[n.Stamp.Namespace] = n.Stamp.Version

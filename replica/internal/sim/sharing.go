@@ -158,14 +158,14 @@ func (c contents) transfer(task, names string) (writes []record.Write) {
 // view is what an attempt or a client has read.
 type view struct {
 	contents
-	stamps []*api.Stamp
+	contentVersions []*api.Stamp
 }
 
 // readCommitted reads namespaces as clients and handlers do.
 func (w *world) readCommitted(k work) view {
 	v, s := view{contents: contents{}}, w.checker.state
 	for _, name := range letters(k.reads + k.writes) {
-		v.contents[name], v.stamps = namespaceItems(s, name), append(v.stamps, apiconv.Stamp(s, name))
+		v.contents[name], v.contentVersions = namespaceItems(s, name), append(v.contentVersions, apiconv.ContentVersion(s, name))
 	}
 	return v
 }
@@ -174,7 +174,7 @@ func (w *world) readCommitted(k work) view {
 func (w *world) commitCommand(e *Event) *record.Submit {
 	v := w.readCommitted(e.work())
 	w.checker.bank.commits[e.ID] = clientCommit{e.work(), v.fingerprint()}
-	return (&record.Access{Reads: apiconv.Stamps(v.stamps), Writes: v.transfer(e.ID, e.Writes)}).CommitTask(e.ID)
+	return (&record.Access{Reads: apiconv.ContentVersions(v.contentVersions), Writes: v.transfer(e.ID, e.Writes)}).CommitTask(e.ID)
 }
 
 // viewOf returns the namespaces with which an attempt starts.
@@ -191,7 +191,7 @@ func (k *worker) viewOf(x *execution) view {
 		for _, it := range n.Items {
 			items[it.Key] = string(it.Value)
 		}
-		v.contents[n.Stamp.Namespace], v.stamps = items, append(v.stamps, n.Stamp)
+		v.contents[n.Stamp.Namespace], v.contentVersions = items, append(v.contentVersions, n.Stamp)
 	}
 	return v
 }
@@ -199,7 +199,7 @@ func (k *worker) viewOf(x *execution) view {
 // reportShared completes the report of an attempt that has not failed.
 func (x *execution) reportShared(r *attempts.Report) {
 	v := x.view
-	a := &api.Access{Reads: v.stamps}
+	a := &api.Access{Reads: v.contentVersions}
 	lacking := slices.DeleteFunc(letters(x.work.reads+x.work.writes), func(name string) bool { return v.contents[name] != nil })
 	switch {
 	case len(lacking) > 0:

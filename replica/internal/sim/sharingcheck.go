@@ -10,14 +10,14 @@ import (
 
 // bank is the checker's knowledge of transactions and money.
 type bank struct {
-	total    int                     // expected money of all accounts
-	balances map[record.Stamp]int    // cache of the money in the state
-	sharers  []*expectedTask         // tasks whose work shares, in the order of submission
-	commits  map[string]clientCommit // by task ID
+	total    int                           // expected money of all accounts
+	balances map[record.ContentVersion]int // cache of the money in the state
+	sharers  []*expectedTask               // tasks whose work shares, in the order of submission
+	commits  map[string]clientCommit       // by task ID
 }
 
 func newBank() bank {
-	return bank{balances: map[record.Stamp]int{}, commits: map[string]clientCommit{}}
+	return bank{balances: map[record.ContentVersion]int{}, commits: map[string]clientCommit{}}
 }
 
 // clientCommit is a transaction that a client has computed.
@@ -237,11 +237,11 @@ func (c *checker) checkMoney() {
 	}
 	total := 0
 	for _, name := range letters(accounts) {
-		stamp := c.state.Stamp(name)
-		if _, known := c.bank.balances[stamp]; !known {
-			c.bank.balances[stamp] = moneyIn(namespaceItems(c.state, name))
+		contentVersion := c.state.ContentVersion(name)
+		if _, known := c.bank.balances[contentVersion]; !known {
+			c.bank.balances[contentVersion] = moneyIn(namespaceItems(c.state, name))
 		}
-		total += c.bank.balances[stamp]
+		total += c.bank.balances[contentVersion]
 	}
 	if total != c.bank.total {
 		c.w.fail("money", "the accounts hold %d in total, want %d", total, c.bank.total)

@@ -21,10 +21,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// Clients and handlers describe a transaction by the stamps of their reads and the variables to set.
-// The leader turns the sets into writes of items. Those fit only the content for which it has
-// planned them, so it adds the stamps of that content to the reads. A write that first removes its
-// namespace fits any content, so it needs no stamp.
+// Clients and handlers describe a transaction by the content versions of their reads and the
+// variables to set. The leader turns the sets into writes of items. Those fit only the content for
+// which it has planned them, so it adds the versions of that content to the reads. A write that
+// first removes its namespace fits any content, so it needs no content version.
 
 // MaxCommitSets is the number of variables that one transaction of a client or handler can set.
 const MaxCommitSets = 4_096
@@ -49,11 +49,11 @@ func (n *Values) PlanAccess(a *api.Access, warn func(string), tokens ...string) 
 		for _, name := range names {
 			isRead := slices.ContainsFunc(a.GetReads(), func(r *api.Stamp) bool { return r.Namespace == name })
 			if !isRead && !dropped[name] {
-				out.Reads = append(out.Reads, apiconv.Stamp(s, name))
+				out.Reads = append(out.Reads, apiconv.ContentVersion(s, name))
 			}
 		}
 		if err = checkDrops(s, dropped, tokens...); err == nil {
-			err = checkStamps(s, out.Reads, tokens...)
+			err = checkContentVersions(s, out.Reads, tokens...)
 		}
 	})
 	size := 0
@@ -80,20 +80,21 @@ func checkDrops(s *scheduler.State, dropped map[string]bool, tokens ...string) e
 	return nil
 }
 
-// checkStamps returns ErrChanged if a stamp is outdated, and a refusal if a token does not apply to it.
-func checkStamps(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
-	if err := CheckRights(s, stamps, tokens...); err != nil {
+// checkContentVersions returns ErrChanged if a content version is outdated, and a refusal if a
+// token does not apply to it.
+func checkContentVersions(s *scheduler.State, contentVersions []*api.Stamp, tokens ...string) error {
+	if err := CheckRights(s, contentVersions, tokens...); err != nil {
 		return err
 	}
-	if s.Outdated(apiconv.Stamps(stamps)) != "" {
+	if s.Outdated(apiconv.ContentVersions(contentVersions)) != "" {
 		return ErrChanged
 	}
 	return nil
 }
 
-// CheckRights returns a refusal if a token does not apply to the namespace of a stamp.
-func CheckRights(s *scheduler.State, stamps []*api.Stamp, tokens ...string) error {
-	for _, x := range stamps {
+// CheckRights returns a refusal if a token does not apply to the namespace of a content version.
+func CheckRights(s *scheduler.State, contentVersions []*api.Stamp, tokens ...string) error {
+	for _, x := range contentVersions {
 		if e := CheckNamespace(s, x.Namespace, tokens...); e != nil {
 			return &transfer.RefusedError{Err: e}
 		}

@@ -410,7 +410,7 @@ func (d *Store) conditionsHold(n *record.Namespace, c *record.Delta) bool {
 // Clear removes the items and the history of a namespace, and ends its placement.
 func (d *Store) Clear(n *record.Namespace, now int64, level uint64) {
 	if n.Exists() {
-		d.retireStamp(n, now, level)
+		d.retireContentVersion(n, now, level)
 		sorted.Delete(&d.Existing, n.Name)
 		if watcher, ok := d.Rec.(removalWatcher); ok {
 			watcher.NamespaceRemoved(n.Name)
@@ -519,20 +519,22 @@ func (d *Store) EachItem(ns string, since uint64, fn func(it record.Item, versio
 	})
 }
 
-// Stamp returns the stamp of the current content of a namespace.
-func (d *Store) Stamp(name string) record.Stamp {
+// ContentVersion returns the version of the current content of a namespace.
+func (d *Store) ContentVersion(name string) record.ContentVersion {
 	if n := d.ByName[name]; n != nil && n.Exists() {
-		return record.Stamp{Namespace: name, Version: n.Version, Changed: n.Changed}
+		return record.ContentVersion{Namespace: name, Version: n.Version, Changed: n.Changed}
 	}
-	return record.Stamp{Namespace: name}
+	return record.ContentVersion{Namespace: name}
 }
 
 // DroppedKey is the record with the greatest Namespace.Changed of a namespace that was dropped
-// while the clock stood still. Later changes get a greater value, so that no stamp occurs twice.
+// while the clock stood still. Later changes get a greater value, so that no content version occurs
+// twice.
 const DroppedKey = "X"
 
-// retireStamp keeps the stamp of a namespace that is about to be cleared from occurring again.
-func (d *Store) retireStamp(n *record.Namespace, now int64, level uint64) {
+// retireContentVersion keeps the content version of a namespace that is about to be cleared from
+// occurring again.
+func (d *Store) retireContentVersion(n *record.Namespace, now int64, level uint64) {
 	if level >= since.Transactions && n.Changed >= d.changeTime(now) {
 		d.dropped = n.Changed
 		d.Rec.Put(DroppedKey, wire.AppendInt([]byte{record.RecordVersion}, d.dropped))
@@ -557,9 +559,9 @@ func (d *Store) changeTime(now int64) int64 {
 }
 
 // Outdated returns the first namespace that has changed since it was read, or "".
-func (d *Store) Outdated(reads []record.Stamp) string {
+func (d *Store) Outdated(reads []record.ContentVersion) string {
 	for _, r := range reads {
-		if d.Stamp(r.Namespace) != r {
+		if d.ContentVersion(r.Namespace) != r {
 			return r.Namespace
 		}
 	}
@@ -643,7 +645,7 @@ func (d *Store) MarkOwnMessage(t, parent *record.Task, level uint64) {
 	if (level >= since.Deployments && betweenMethods) || (level >= since.EndedTimers && t.Job == "") {
 		t.EnsureOptions().OwnMessage = true
 	}
-	if level >= since.FinalAnswers && betweenMethods && d.Stamp(t.Namespace).Version > 0 {
+	if level >= since.FinalAnswers && betweenMethods && d.ContentVersion(t.Namespace).Version > 0 {
 		t.Options.Caller |= record.CallerHasItems
 	}
 }
@@ -701,14 +703,14 @@ func (d *Store) WritesFit(a *record.Access, level uint64) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// CompleteStamps adds the times of the changes to the reads of an attempt that continues its series. Its worker
-// cannot know them.
-func (d *Store) CompleteStamps(t *record.Task, a *record.Access) {
+// CompleteContentVersions adds the times of the changes to the reads of an attempt that continues
+// its series. Its worker cannot know them.
+func (d *Store) CompleteContentVersions(t *record.Task, a *record.Access) {
 	if a == nil {
 		return
 	}
 	for i, r := range a.Reads {
-		if now := d.Stamp(r.Namespace); now.Version == r.Version && t.Uses(r.Namespace) {
+		if now := d.ContentVersion(r.Namespace); now.Version == r.Version && t.Uses(r.Namespace) {
 			a.Reads[i] = now
 		}
 	}
@@ -719,7 +721,7 @@ func (d *Store) CompleteStamps(t *record.Task, a *record.Access) {
 func (d *Store) CompleteBasis(t *record.Task, basis []byte) []byte {
 	var b []byte
 	for _, name := range t.Namespaces() {
-		r := d.Stamp(name)
+		r := d.ContentVersion(name)
 		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, name), r.Version), uint64(r.Changed))
 	}
 	sum := chunk.HashOf(append(b, basis...))
@@ -740,8 +742,8 @@ func (d *Store) FirstInSlot(t *record.Task) *record.Task {
 // Follows reports whether a running task is behind another one in its namespace or series.
 func (d *Store) Follows(t *record.Task) bool { return d.FirstInSlot(t) != t }
 
-// StampsOf returns the value for Resumable.Stamps.
-func (d *Store) StampsOf(t *record.Task) string {
+// ContentVersionsOf returns the value for Resumable.ContentVersions.
+func (d *Store) ContentVersionsOf(t *record.Task) string {
 	if t.Namespace == "" && !t.IsTransaction() {
 		return ""
 	}
