@@ -206,7 +206,7 @@ func (s *State) placeOnWorkingCopy(n *record.Namespace, t *record.Task) bool {
 
 // WorkingCopyOf returns the working copy of a running task. It is zero for most tasks.
 func (s *State) WorkingCopyOf(t *record.Task) (d record.WorkingCopy) {
-	d.GuestSlots, d.StoreIntervalSlots = s.holders.Allowance(t)
+	d.NonLoopSlots, d.StoreIntervalSlots = s.holders.Allowance(t)
 	x := s.steps.Of(t)
 	if x == nil || !x.Has(t.Namespace) {
 		return d

@@ -127,7 +127,7 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 	}} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLab(t, c.level, c.slots)
-			guest := l.limitedToken()
+			nonLoopTask := l.limitedToken()
 			c.submit(l)
 			reasons, late := l.state.WaitReasons(), l.state.Clock+notableWait
 			if got := reasons.OfRound("l", nil, late-1); got != "" {
@@ -136,7 +136,7 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 			if got := reasons.OfRound("l", nil, late); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
-			if got := reasons.OfRound("l", guest, late); got != c.limited {
+			if got := reasons.OfRound("l", nonLoopTask, late); got != c.limited {
 				t.Errorf("a token with patterns gets %q, want %q", got, c.limited)
 			}
 		})
@@ -235,9 +235,9 @@ func TestQueuedTaskNamesTheWorkAheadOfIt(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			const busy = "a worker, all are busy or draining"
 			l := newLab(t, since.CommonTurns, 1)
-			guest := l.limitedToken()
+			nonLoopTask := l.limitedToken()
 			if c.hasNoTokens {
-				l, guest = labWithoutTokens(t, since.CommonTurns, 1), nil
+				l, nonLoopTask = labWithoutTokens(t, since.CommonTurns, 1), nil
 			}
 			c.submit(l)
 			task := l.state.Task("B-0")
@@ -250,7 +250,7 @@ func TestQueuedTaskNamesTheWorkAheadOfIt(t *testing.T) {
 			if got := l.state.WaitsFor(task); got != busy+c.unnamed {
 				t.Errorf("a list has %q, want %q", got, busy+c.unnamed)
 			}
-			if got := describe(guest); guest != nil && got != busy+c.unnamed {
+			if got := describe(nonLoopTask); nonLoopTask != nil && got != busy+c.unnamed {
 				t.Errorf("a token with patterns gets %q, want %q", got, busy+c.unnamed)
 			}
 		})

@@ -31,7 +31,7 @@ type sharedFarm struct {
 }
 
 // allowance is the result of Worker.Allowance when an attempt has arrived.
-type allowance struct{ guestSlots, storeIntervalSlots int }
+type allowance struct{ nonLoopSlots, storeIntervalSlots int }
 
 // newSharedFarm returns a farm with the workers w0, w1, … and the given slots.
 func newSharedFarm(t *testing.T, level uint64, slots ...uint32) *sharedFarm {
@@ -135,7 +135,7 @@ func (f *sharedFarm) laneOf(t *record.Task) string {
 	switch x := f.state.steps.StoreIntervalOf(t); {
 	case x != nil:
 		return x.ID
-	case f.allowances[refOf(t)].guestSlots > 0:
+	case f.allowances[refOf(t)].nonLoopSlots > 0:
 		return "guests"
 	}
 	return ""
@@ -166,7 +166,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 		if isFirst && f.arrived[refOf(t)] == 0 {
 			f.arrived[refOf(t)] = f.now
 			d := f.state.WorkingCopyOf(t)
-			f.allowances[refOf(t)] = allowance{d.GuestSlots, d.StoreIntervalSlots}
+			f.allowances[refOf(t)] = allowance{d.NonLoopSlots, d.StoreIntervalSlots}
 		}
 		e := entrant{lane: f.laneOf(t), arrived: f.arrived[refOf(t)], asked: t.Requirement().Amounts, task: t}
 		switch {
@@ -187,8 +187,8 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 	room := func(t *record.Task) int {
 		a := f.allowances[refOf(t)]
 		left := int(w.Slots) - a.storeIntervalSlots - inLane[""] - inLane["guests"]
-		if a.guestSlots > 0 {
-			return min(left, a.guestSlots-inLane["guests"]-inLane["earlier guests"])
+		if a.nonLoopSlots > 0 {
+			return min(left, a.nonLoopSlots-inLane["guests"]-inLane["earlier guests"])
 		}
 		return left
 	}

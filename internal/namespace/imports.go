@@ -29,13 +29,13 @@ func (e *MissingValuesError) Error() string {
 // ErrWait is returned when the code has called farm.Wait with a false condition.
 var ErrWait = errors.New("the condition of farm.Wait is false")
 
-// Guests describes the imports that have an alias for the compiler. aliases is the result of
-// cell.Env.Aliases, and envOf returns the declarations of a namespace.
-func (im Imports) Guests(aliases map[string]string, envOf func(Items) (*cell.Env, error)) (map[string]cell.Guest, error) {
-	guests := make(map[string]cell.Guest, len(im))
+// ImportedNamespaces describes the imports that have an alias for the compiler. aliases is the
+// result of cell.Env.Aliases, and envOf returns the declarations of a namespace.
+func (im Imports) ImportedNamespaces(aliases map[string]string, envOf func(Items) (*cell.Env, error)) (map[string]cell.ImportedNamespace, error) {
+	imported := make(map[string]cell.ImportedNamespace, len(im))
 	for alias, name := range aliases {
 		items, given := im[name]
-		if g, known := guests[name]; !given || known && g.Alias < alias {
+		if g, known := imported[name]; !given || known && g.Alias < alias {
 			continue
 		}
 		switch engine, err := EngineOf(items); {
@@ -50,9 +50,9 @@ func (im Imports) Guests(aliases map[string]string, envOf func(Items) (*cell.Env
 		if err != nil {
 			return nil, fmt.Errorf("namespace %s: %w", name, err)
 		}
-		guests[name] = cell.Guest{Alias: alias, Env: env}
+		imported[name] = cell.ImportedNamespace{Alias: alias, Env: env}
 	}
-	return guests, nil
+	return imported, nil
 }
 
 // Compile compiles a cell for a namespace and its imports. It has the errors of Check.
@@ -70,11 +70,11 @@ func (im Imports) Compile(items Items, engine, src string) (*cell.Unit, error) {
 		return nil, err
 	}
 	if engine == EngineVM { // other engines refuse the import
-		guests, err := im.Guests(env.Aliases(nsimport.List(src)), func(items Items) (*cell.Env, error) { return Env(c, items) })
+		imported, err := im.ImportedNamespaces(env.Aliases(nsimport.List(src)), func(items Items) (*cell.Env, error) { return Env(c, items) })
 		if err != nil {
 			return nil, err
 		}
-		if err := c.SetGuests(guests); err != nil {
+		if err := c.SetImportedNamespaces(imported); err != nil {
 			return nil, err
 		}
 	}

@@ -171,7 +171,7 @@ func (w *Worker) AverageIn(o placement.Pool) int64 {
 
 // AheadFor is Worker.Ahead for the slots that a task uses.
 func (w *Worker) AheadFor(t *Task) int {
-	return max(AheadAt(w.AverageIn(t.Placing.Pool())), w.aheadAsGuest(t))
+	return max(AheadAt(w.AverageIn(t.Placing.Pool())), w.aheadAsNonLoopTask(t))
 }
 
 func (w *Worker) appendAverages(b []byte) []byte {

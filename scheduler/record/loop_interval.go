@@ -163,9 +163,9 @@ type WorkingCopy struct {
 	LastSuperstep                  uint64 // of the reported fast-path run
 	Unheard                        bool   // the task's worker is in FastPathEnd.Unheard
 
-	// If GuestSlots is not 0, a task outside a store interval starts only while fewer tasks outside
-	// loops run. It also leaves StoreIntervalSlots to store intervals.
-	GuestSlots, StoreIntervalSlots int
+	// If NonLoopSlots is not 0, a task outside a store interval starts only while fewer tasks
+	// outside loops run. It also leaves StoreIntervalSlots to store intervals.
+	NonLoopSlots, StoreIntervalSlots int
 }
 
 // StoreIntervalInfo describes the stores of a loop.

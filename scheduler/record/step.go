@@ -468,7 +468,7 @@ func (t *Task) Tenant() placement.Loop {
 	return 0
 }
 
-// dividesSlots reports whether the release of a worker follows WorkingCopy.GuestSlots, if the
+// dividesSlots reports whether the release of a worker follows WorkingCopy.NonLoopSlots, if the
 // farm's level does.
 func (w *Worker) dividesSlots() bool {
 	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FirmAnchors))

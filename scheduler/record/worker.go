@@ -250,20 +250,20 @@ func AheadAt(average int64) int {
 // of a pool. Otherwise each long part of a loop would end their advance, and short parts would begin one
 // for tasks that take hours.
 
-// GuestPool stands for that average.
-var GuestPool = placement.Pool{Name: placement.GuestPool, Slots: 1}
+// NonLoopPool stands for that average.
+var NonLoopPool = placement.Pool{Name: placement.NonLoopPool, Slots: 1}
 
-// IsGuestOn reports whether a task runs beside the slots that loops keep on a worker.
-func (t *Task) IsGuestOn(w *Worker) bool {
+// IsNonLoopTaskOn reports whether a task runs beside the slots that loops keep on a worker.
+func (t *Task) IsNonLoopTaskOn(w *Worker) bool {
 	return w.Place.DividesSlots() && t.Tenant() == 0 && t.Placing.Pool().IsOrdinary()
 }
 
-// aheadAsGuest is Worker.Ahead for that average. It returns 0 for other tasks.
-func (w *Worker) aheadAsGuest(t *Task) int {
-	if !t.IsGuestOn(w) {
+// aheadAsNonLoopTask is Worker.Ahead for that average. It returns 0 for other tasks.
+func (w *Worker) aheadAsNonLoopTask(t *Task) int {
+	if !t.IsNonLoopTaskOn(w) {
 		return 0
 	}
-	return AheadAt(w.AverageIn(GuestPool))
+	return AheadAt(w.AverageIn(NonLoopPool))
 }
 
 // The leader and the worker hold each assigned attempt in memory, and one entry can assign or revoke all of them. So the work

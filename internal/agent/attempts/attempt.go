@@ -66,22 +66,22 @@ type Attempt struct {
 	FurtherBegun int
 	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
 
-	execution    Execution // nil before the start
-	pool         *Pool     // nil before the start, and unless it is Pooled
-	lane         *lane     // nil before the start, and if it is Pooled
-	isGuest      bool      // see lanes.go
-	guestLine    string    // its key in lanes.guestLines
-	report       Report
-	undo         *ItemDelta // restores the namespace to Base; nil if nothing changed
-	position     uint64     // position among all arrivals and reports
-	inStep       bool       // its task belongs to a step; this outlasts Assign
-	urgent       bool       // the report does not wait for others
-	sent         bool       // the report was sent on this stream
-	uploaded     bool       // the cluster has the chunks
-	uploadQueued bool       // the chunks are being uploaded, or wait for it
-	stopped      bool       // the leader has asked to stop it
-	saves        bool       // it has sent a checkpoint
-	standsIn     bool       // it waits, but counts as started because calls of its fast-path run execute
+	execution     Execution // nil before the start
+	pool          *Pool     // nil before the start, and unless it is Pooled
+	lane          *lane     // nil before the start, and if it is Pooled
+	isNonLoopTask bool      // see lanes.go
+	nonLoopLine   string    // its key in lanes.nonLoopLines
+	report        Report
+	undo          *ItemDelta // restores the namespace to Base; nil if nothing changed
+	position      uint64     // position among all arrivals and reports
+	inStep        bool       // its task belongs to a step; this outlasts Assign
+	urgent        bool       // the report does not wait for others
+	sent          bool       // the report was sent on this stream
+	uploaded      bool       // the cluster has the chunks
+	uploadQueued  bool       // the chunks are being uploaded, or wait for it
+	stopped       bool       // the leader has asked to stop it
+	saves         bool       // it has sent a checkpoint
+	standsIn      bool       // it waits, but counts as started because calls of its fast-path run execute
 
 	saved *api.CheckpointRequest // the last checkpoint of a call on the fast path
 

@@ -9,15 +9,16 @@ import (
 // interval, and the calls of the fast path, which the leader does not even know. In one queue, the
 // longest attempts would end up in all slots. So the attempts for the ordinary slots wait in lanes,
 // and the next slot goes to the lane with the fewest running attempts, and among equals to the
-// guests or to the earliest candidate:
+// non-loop tasks or to the earliest candidate:
 //
-//	guests         tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
+//	nonLoopTasks   tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
 //	storeInterval  one lane for the tasks and calls of each store interval
 //	ordinary       all other attempts
 //
-// A guest holds its slot against store intervals until the leader has answered its report, because
-// the next guest arrives with that answer. Suppose that a fast-path run has calls of a second, and
-// a map has inputs of 50 milliseconds. A call would otherwise take the slot after each input.
+// A non-loop task holds its slot against store intervals until the leader has answered its report,
+// because the next non-loop task arrives with that answer. Suppose that a fast-path run has calls
+// of a second, and a map has inputs of 50 milliseconds. A call would otherwise take the slot after
+// each input.
 
 // laneWait is the extra time for which an attempt waits for a slot that a store interval has
 // borrowed. If the worker returned the attempt, the interval could take the slot again before the
@@ -33,22 +34,22 @@ type lane struct {
 
 // lanes has the queues for the ordinary slots.
 type lanes struct {
-	ordinary, guests lane
-	storeIntervals   []*lane
+	ordinary, nonLoopTasks lane
+	storeIntervals         []*lane
 
 	arrivals uint64 // of candidates
 
 	inStoreIntervals int            // running attempts of these lanes
 	outsideSteps     int            // running attempts of the ordinary lane that have come before the loops
-	guestSlots       int            // according to the last guest
-	guestLines       map[string]int // guests in any phase, by their namespaces; "" has the private ones
+	nonLoopSlots     int            // according to the last non-loop task
+	nonLoopLines     map[string]int // non-loop tasks in any phase, by their namespaces; "" has the private ones
 }
 
 // laneOf returns the lane of an attempt that is not Pooled, and creates it if necessary.
 func (l *lanes) laneOf(a *Attempt) *lane {
 	switch {
-	case a.isGuest:
-		return &l.guests
+	case a.isNonLoopTask:
+		return &l.nonLoopTasks
 	case !a.InStoreInterval():
 		return &l.ordinary
 	}
@@ -64,25 +65,25 @@ func (l *lanes) laneOf(a *Attempt) *lane {
 
 // arrive follows the assignment of an attempt.
 func (l *lanes) arrive(a *Attempt) {
-	a.isGuest = a.Assign.GuestSlots > 0 && !a.Pooled && !a.InStoreInterval()
-	if !a.isGuest {
+	a.isNonLoopTask = a.Assign.GuestSlots > 0 && !a.Pooled && !a.InStoreInterval()
+	if !a.isNonLoopTask {
 		return
 	}
-	if l.guestLines == nil {
-		l.guestLines = map[string]int{}
+	if l.nonLoopLines == nil {
+		l.nonLoopLines = map[string]int{}
 	}
-	l.guestSlots, a.guestLine = int(a.Assign.GuestSlots), a.Assign.Namespace
-	l.guestLines[a.guestLine]++
+	l.nonLoopSlots, a.nonLoopLine = int(a.Assign.GuestSlots), a.Assign.Namespace
+	l.nonLoopLines[a.nonLoopLine]++
 }
 
 // leave is the opposite of arrive.
 func (l *lanes) leave(a *Attempt) {
-	if !a.isGuest {
+	if !a.isNonLoopTask {
 		return
 	}
-	l.guestLines[a.guestLine]--
-	if l.guestLines[a.guestLine] == 0 {
-		delete(l.guestLines, a.guestLine)
+	l.nonLoopLines[a.nonLoopLine]--
+	if l.nonLoopLines[a.nonLoopLine] == 0 {
+		delete(l.nonLoopLines, a.nonLoopLine)
 	}
 }
 
@@ -92,7 +93,7 @@ func (l *lanes) count(a *Attempt, by int) {
 	switch {
 	case a.InStoreInterval():
 		l.inStoreIntervals += by
-	case !a.isGuest && !a.inStep:
+	case !a.isNonLoopTask && !a.inStep:
 		l.outsideSteps += by
 	}
 }
@@ -105,24 +106,24 @@ func (l *lanes) start(a *Attempt) {
 
 // slotsOfStoreIntervals returns the number of attempts that all store intervals together may run.
 func (l *lanes) slotsOfStoreIntervals(slots int) int {
-	present := len(l.guestLines) + max(l.guestLines[""]-1, 0)
-	held := max(l.guests.running, min(present, l.guestSlots-l.outsideSteps))
+	present := len(l.nonLoopLines) + max(l.nonLoopLines[""]-1, 0)
+	held := max(l.nonLoopTasks.running, min(present, l.nonLoopSlots-l.outsideSteps))
 	return max(slots-held-l.ordinary.running, 1)
 }
 
 // roomFor returns the number of attempts like the given one that may start outside store intervals,
 // once these have given back the slots that they have borrowed.
 func (l *lanes) roomFor(a *Attempt, slots int) int {
-	room := slots - int(a.Assign.StretchSlots) - l.ordinary.running - l.guests.running
-	if a.isGuest {
-		return min(room, int(a.Assign.GuestSlots)-l.guests.running-l.outsideSteps)
+	room := slots - int(a.Assign.StretchSlots) - l.ordinary.running - l.nonLoopTasks.running
+	if a.isNonLoopTask {
+		return min(room, int(a.Assign.GuestSlots)-l.nonLoopTasks.running-l.outsideSteps)
 	}
 	return room
 }
 
 // mayStart reports whether an attempt outside store intervals leaves the slots that loops keep.
 func (l *lanes) mayStart(a *Attempt, slots int) bool {
-	hasLimit := a.isGuest || a.Assign.StretchSlots > 0
+	hasLimit := a.isNonLoopTask || a.Assign.StretchSlots > 0
 	return !hasLimit || l.roomFor(a, slots) > 0
 }
 
@@ -133,13 +134,13 @@ func (l *lanes) choose(slots int, blocked []*lane) (best *lane) {
 		case c.queue.len() == 0, slices.Contains(blocked, c):
 		case best == nil, c.running < best.running:
 			best = c
-		case c.running == best.running && best != &l.guests && c.queue.isAheadOf(&best.queue):
+		case c.running == best.running && best != &l.nonLoopTasks && c.queue.isAheadOf(&best.queue):
 			best = c
 		}
 	}
-	consider(&l.guests)
+	consider(&l.nonLoopTasks)
 	consider(&l.ordinary)
-	if len(l.guestLines) == 0 || l.inStoreIntervals < l.slotsOfStoreIntervals(slots) {
+	if len(l.nonLoopLines) == 0 || l.inStoreIntervals < l.slotsOfStoreIntervals(slots) {
 		for _, s := range l.storeIntervals {
 			consider(s)
 		}
@@ -171,7 +172,7 @@ func (t *Tracker) Next() *Attempt {
 // store intervals.
 func (t *Tracker) returnLateInLanes(before time.Time) {
 	l := &t.lanes
-	for _, c := range []*lane{&l.guests, &l.ordinary} {
+	for _, c := range []*lane{&l.nonLoopTasks, &l.ordinary} {
 		t.returnLate(&c.queue, before, t.owedTo(c))
 	}
 	for _, s := range slices.Clone(l.storeIntervals) {

@@ -24,8 +24,8 @@ func newLaneScene(t *testing.T) *laneScene {
 	return &laneScene{t: t, tracker: New(out, 4), out: out, now: time.Unix(1000, 0)}
 }
 
-// guests assigns private tasks that may use two slots.
-func (s *laneScene) guests(names ...string) {
+// nonLoopTasks assigns private tasks that may use two slots.
+func (s *laneScene) nonLoopTasks(names ...string) {
 	for _, name := range names {
 		s.tracker.Handle(assign(&api.Assign{Task: name, GuestSlots: 2, StretchSlots: 1}), s.now)
 	}
@@ -68,9 +68,9 @@ func (s *laneScene) wantRunning(want string) {
 	}
 }
 
-func TestGuestsInAdvanceLeaveTheKeptSlots(t *testing.T) {
+func TestNonLoopTasksInAdvanceLeaveTheKeptSlots(t *testing.T) {
 	s := newLaneScene(t)
-	s.guests("g0", "g1", "g2", "g3")
+	s.nonLoopTasks("g0", "g1", "g2", "g3")
 	s.wantRunning("g0 g1")
 	s.storeInterval('a', 4)
 	s.wantRunning("a0 a1 g0 g1")
@@ -79,11 +79,11 @@ func TestGuestsInAdvanceLeaveTheKeptSlots(t *testing.T) {
 	s.wantRunning("a1 a2 g1 g2")
 }
 
-func TestGuestHoldsItsSlotUntilTheAnswer(t *testing.T) {
+func TestNonLoopTaskHoldsItsSlotUntilTheAnswer(t *testing.T) {
 	s := newLaneScene(t)
 	s.storeInterval('a', 8)
 	s.wantRunning("a0 a1 a2 a3")
-	s.guests("g0")
+	s.nonLoopTasks("g0")
 	s.finish("a0")
 	s.wantRunning("a1 a2 a3 g0")
 	s.finish("g0")
@@ -92,11 +92,11 @@ func TestGuestHoldsItsSlotUntilTheAnswer(t *testing.T) {
 	s.wantRunning("a1 a2 a3 a4")
 }
 
-func TestGuestsWaitForTheSlotsThatAStoreIntervalHasBorrowed(t *testing.T) {
+func TestNonLoopTasksWaitForTheSlotsThatAStoreIntervalHasBorrowed(t *testing.T) {
 	s := newLaneScene(t)
 	s.storeInterval('a', 4)
 	s.wantRunning("a0 a1 a2 a3")
-	s.guests("g0", "g1", "g2")
+	s.nonLoopTasks("g0", "g1", "g2")
 	*s.out = nil
 	s.tracker.ReturnWaiting(s.now.Add(time.Second))
 	s.out.expect(t, "return g2.1")

@@ -71,7 +71,8 @@ type Unit struct {
 	Program bool              // whether the cell is a whole program
 	// Literals holds the outermost function literals in Trees.
 	Literals map[*ast.FuncLit]*Literal
-	// GuestMembers lists the members of imported namespaces that the code may use, by Guest.Alias.
+	// GuestMembers lists the members of imported namespaces that the code may use, by
+	// ImportedNamespace.Alias.
 	GuestMembers map[string][]string
 	// Unkeepable is the reason why the cell can only run in a private namespace, or nil.
 	Unkeepable error
@@ -147,7 +148,7 @@ func (pc *parsedCell) compile(src string) (*Unit, error) {
 	if err := checked.checkAllowed(); err != nil {
 		return nil, err
 	}
-	unkeepable, err := checked.checkGuestRules()
+	unkeepable, err := checked.checkNamespaceImportRules()
 	if err != nil {
 		return nil, err
 	}

@@ -78,7 +78,7 @@ func (cc *checkedCell) addResult(u *Unit) {
 	}
 	var names []string
 	imports := maps.Clone(cc.after.Imports)
-	if len(cc.c.importer.guests) > 0 { // their variables can have types of any package
+	if len(cc.c.importer.importedNamespaces) > 0 { // their variables can have types of any package
 		cc.resultImports = imports
 	}
 	for i, t := range ts {

@@ -28,7 +28,7 @@ func (cc *checkedCell) emitTrees(u *Unit) {
 	}
 	u.Defs = cc.treeDefs(slices.Concat(u.Vars, u.Out))
 	u.Literals = cc.findLiterals()
-	u.GuestMembers = cc.guestMembers()
+	u.GuestMembers = cc.importedMembers()
 	cc.markChecked()
 }
 
@@ -37,7 +37,7 @@ func (cc *checkedCell) emitTrees(u *Unit) {
 func (cc *checkedCell) markChecked() {
 	same := !cc.redefines()
 	for _, d := range cc.after.Decls {
-		if cc.bodyChecked(d) && !cc.after.mentionsGuest(d) {
+		if cc.bodyChecked(d) && !cc.after.mentionsImportedNamespace(d) {
 			cc.after.lowered[d.Key] = &lower.Code{}
 		}
 		if same && cc.after.lowered[d.Key] != nil && cc.before.Find(d.names[0]) == d {
@@ -64,7 +64,7 @@ func assignTreeResult(list []ast.Stmt, results []Var) []ast.Stmt {
 func (cc *checkedCell) usedImports(names map[string]bool) map[string]string {
 	out := map[string]string{}
 	for n := range names {
-		if p := cmp.Or(cc.after.Imports[n], cc.resultImports[n]); isGuestPath(p) {
+		if p := cmp.Or(cc.after.Imports[n], cc.resultImports[n]); isNamespacePath(p) {
 			out[n] = nsimport.Prefix + n
 		} else if p != "" {
 			out[n] = p

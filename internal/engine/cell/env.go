@@ -22,14 +22,14 @@ type Env struct {
 	Decls   []*Decl           // ordered by Ordinal
 	Vars    map[string]string // name → type expression
 
-	compiler *Compiler
-	byName   map[string]*Decl    // by declared name
-	methods  map[string][]*Decl  // by type name
-	varTypes map[string]ast.Expr // parsed types of Vars, filled on demand
-	hash     Hash
-	types    *types.Package            // see Types
-	asGuest  map[string]*types.Package // its types for cells that import it, by alias
-	lowered  map[string]*lower.Code    // checked declarations, by key; their code is empty for the vm
+	compiler            *Compiler
+	byName              map[string]*Decl    // by declared name
+	methods             map[string][]*Decl  // by type name
+	varTypes            map[string]ast.Expr // parsed types of Vars, filled on demand
+	hash                Hash
+	types               *types.Package            // see Types
+	asImportedNamespace map[string]*types.Package // its types for cells that import it, by alias
+	lowered             map[string]*lower.Code    // checked declarations, by key; their code is empty for the vm
 }
 
 // Hash identifies an Env or a definition by its content.

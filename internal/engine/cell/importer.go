@@ -16,10 +16,10 @@ import (
 // cellImporter provides the packages that cells can import, including farm.
 type cellImporter struct {
 	*typeinfo.Importer
-	target  Target
-	farm    *types.Package            // filled by the first import
-	library *types.Package            // likewise
-	guests  map[string]*types.Package // see SetGuests
+	target             Target
+	farm               *types.Package            // filled by the first import
+	library            *types.Package            // likewise
+	importedNamespaces map[string]*types.Package // see SetImportedNamespaces
 }
 
 // Import returns the package with the given path. Its errors are those of typeinfo.Importer.
@@ -28,7 +28,7 @@ func (im *cellImporter) Import(path string) (*types.Package, error) {
 		return nil, typeinfo.ErrNotAllowed
 	}
 	if name, ok := strings.CutPrefix(path, nsimport.Prefix); ok {
-		return im.guest(name), nil
+		return im.importedNamespace(name), nil
 	}
 	if path == nsimport.Library {
 		return im.importLibrary()
@@ -44,7 +44,7 @@ func (im *cellImporter) Import(path string) (*types.Package, error) {
 
 // needsVM reports whether only the engine vm has a package. It does not cover gonum.
 func needsVM(path string) bool {
-	return slices.Contains(packages.VMOnly, path) || isGuestPath(path) || path == nsimport.Library
+	return slices.Contains(packages.VMOnly, path) || isNamespacePath(path) || path == nsimport.Library
 }
 
 // libraryHooks declares the functions of package coord that the engine's host provides.

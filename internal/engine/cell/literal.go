@@ -68,7 +68,7 @@ func (cc *checkedCell) describeLiteral(lit *ast.FuncLit) *Literal {
 	imports := maps.Clone(cc.after.Imports)
 	var params []string
 	for _, v := range captured {
-		if HasGuestType(v.Type()) {
+		if HasImportedType(v.Type()) {
 			return &Literal{Refused: fmt.Sprintf("it uses the variable %s, whose type another namespace declares", v.Name())}
 		}
 		text, err := typeExpr(v.Type(), cc.pkg, cc.after, imports)

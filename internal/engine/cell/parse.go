@@ -32,7 +32,7 @@ type parsedCell struct {
 	added    []*Decl           // new or changed declarations of the cell
 	replaced map[string]bool   // names that declarations of the cell redefine
 
-	guestImports map[string]*ast.ImportSpec // the cell's imports of namespaces, by local name
+	namespaceImports map[string]*ast.ImportSpec // the cell's imports of namespaces, by local name
 
 	stmts        []ast.Stmt            // top-level statements
 	trailing     ast.Expr              // final expression, or nil
@@ -47,7 +47,7 @@ type parsedCell struct {
 func (c *Compiler) newParsedCell(env *Env, alsoTouched []string) *parsedCell {
 	return &parsedCell{c: c, number: c.startUnit(), before: env, alsoTouched: alsoTouched,
 		imports: maps.Clone(env.Imports), vars: maps.Clone(env.Vars),
-		replaced: map[string]bool{}, topVarIdents: map[string]*ast.Ident{}, guestImports: map[string]*ast.ImportSpec{}}
+		replaced: map[string]bool{}, topVarIdents: map[string]*ast.Ident{}, namespaceImports: map[string]*ast.ImportSpec{}}
 }
 
 // parseCell is the first pass of the compiler.
@@ -55,7 +55,7 @@ func (pc *parsedCell) parseCell(src string) error {
 	if err := pc.parse(src); err != nil {
 		return err
 	}
-	return cmp.Or(pc.checkRenamedGuests(), pc.findTopVars())
+	return cmp.Or(pc.checkRenamedImportedNamespaces(), pc.findTopVars())
 }
 
 // parse splits the cell and parses its parts.
@@ -100,8 +100,8 @@ func (pc *parsedCell) addImport(is *ast.ImportSpec) error {
 		return err
 	}
 	path, _ := strconv.Unquote(is.Path.Value)
-	name, guest := strings.CutPrefix(path, nsimport.Prefix)
-	if !guest {
+	name, imported := strings.CutPrefix(path, nsimport.Prefix)
+	if !imported {
 		name = pkg.Name()
 	}
 	if is.Name != nil {
@@ -113,8 +113,8 @@ func (pc *parsedCell) addImport(is *ast.ImportSpec) error {
 	if name == "." || strings.HasPrefix(name, Reserved) {
 		return pc.errorAt(is.Pos(), "import %q as %s is not supported in a cell", path, name)
 	}
-	if guest {
-		if err := pc.checkGuestImport(is, name, path); err != nil {
+	if imported {
+		if err := pc.checkNamespaceImport(is, name, path); err != nil {
 			return err
 		}
 	}
@@ -134,7 +134,7 @@ func (pc *parsedCell) resolveImport(is *ast.ImportSpec) (*types.Package, error) 
 	if err != nil {
 		return nil, pc.errorAt(is.Pos(), "import %s: %v", is.Path.Value, err)
 	}
-	if isGuestPath(path) && len(path) != len(is.Path.Value)-2 { // nodes find namespaces by their text
+	if isNamespacePath(path) && len(path) != len(is.Path.Value)-2 { // nodes find namespaces by their text
 		return nil, pc.errorAt(is.Pos(), "write the path %q without escapes", path)
 	}
 	pkg, err := pc.c.importer.Import(path)

@@ -43,7 +43,7 @@ func (pc *parsedCell) importsError(refused []*NotAllowedError) error {
 	}
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(pc.imports)) {
-		if path := pc.imports[name]; pc.before.Imports[name] == "" && !isGuestPath(path) {
+		if path := pc.imports[name]; pc.before.Imports[name] == "" && !isNamespacePath(path) {
 			names = append(names, name)
 			e.OtherImports += fmt.Sprintf("import %s %q\n", name, path)
 		}

@@ -20,7 +20,7 @@ func typeExpr(t types.Type, self *types.Package, env *Env, imports map[string]st
 		if p == self {
 			return ""
 		}
-		if gosrc.IsGuest(p) {
+		if gosrc.IsImportedNamespace(p) {
 			return p.Name()
 		}
 		return importName(p, env, imports)

@@ -75,7 +75,7 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 		case err == nil:
 			b.results = append(b.results, r)
 			continue
-		case !t.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) || t.broken && len(t.live.guests.used) > 0:
+		case !t.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) || t.broken && len(t.live.importedNamespaces.used) > 0:
 			return nil, &ns.CallError{Func: t.run.Call, Input: len(b.results), Err: err}
 		}
 		b.results = append(b.results, ns.CallResult{Error: cmp.Or(err.Error(), errorWithoutText)})

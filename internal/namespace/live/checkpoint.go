@@ -153,7 +153,7 @@ func (s *submissions) scopeForSaving() (checkpointScope, error) {
 		return scope, errors.New("the code has voted to stop, which a later attempt would not repeat: vote after the last checkpoint")
 	}
 	err := scope.tx.checkUnchanged("")
-	for _, g := range scope.tx.live.guests.used {
+	for _, g := range scope.tx.live.importedNamespaces.used {
 		if err == nil {
 			err = g.tx.checkUnchanged(" of namespace " + g.name)
 		}

@@ -88,7 +88,7 @@ func (t *tx) condition(main *unit, submitted bool) nsimport.Condition {
 		return nsimport.Condition{Channel: n.channel.Load(), Closes: n.closes.Load()}
 	}
 	c := nsimport.Condition{Room: n.channelFull.Load(), Sent: submitted || n.put.Load()}
-	own := scope{name: r.Task.Namespace, env: t.live.env, guests: t.live.guests.byName}
+	own := scope{name: r.Task.Namespace, env: t.live.env, importedNamespaces: t.live.importedNamespaces.byName}
 	if main != nil {
 		own.env = main.Env
 	}
@@ -115,10 +115,10 @@ func hashOf(parts ...any) uint64 {
 
 // scope implements nsimport.Scope.
 type scope struct {
-	name    string
-	env     *cell.Env
-	aliases map[string]string // namespaces by alias
-	guests  map[string]cell.Guest
+	name               string
+	env                *cell.Env
+	aliases            map[string]string // namespaces by alias
+	importedNamespaces map[string]cell.ImportedNamespace
 }
 
 func (s scope) Name() string { return s.name }
@@ -135,7 +135,7 @@ func (s scope) HasMethod(name string) bool {
 }
 
 func (s scope) Import(alias string) nsimport.Scope {
-	if g, ok := s.guests[s.aliases[alias]]; ok {
+	if g, ok := s.importedNamespaces[s.aliases[alias]]; ok {
 		return scope{name: s.aliases[alias], env: g.Env}
 	}
 	return nil

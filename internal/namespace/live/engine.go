@@ -86,14 +86,14 @@ type instance struct {
 
 	tracker value.Tracker // finds the changes of large variables
 
-	guests     map[string]*instance // imported namespaces, by their main alias
-	mainAlias  map[string]string    // as in guestList, for all runs so far
-	guestLoads int                  // units that the guests have loaded
+	importedNamespaces map[string]*instance // imported namespaces, by their main alias
+	mainAlias          map[string]string    // as in importedList, for all runs so far
+	importLoads        int                  // units that the imported namespaces have loaded
 }
 
 func emptyInstance(g *outputGate) *instance {
 	return &instance{gate: g, defs: map[string]cell.Hash{}, keys: map[string]string{}, vars: map[string]*engineVar{}, units: map[int]bool{},
-		guests: map[string]*instance{}, mainAlias: map[string]string{}}
+		importedNamespaces: map[string]*instance{}, mainAlias: map[string]string{}}
 }
 
 // newInstance creates an instance of the named engine for units that comp compiles.

@@ -185,11 +185,11 @@ func (s *hostPackages) importedList(list any) (value.Codec, value.Root, error) {
 	t := c.scope.tx
 	c.checkpointMu.Unlock()
 	pointer := reflect.ValueOf(list)
-	if t == nil || len(t.live.guests.used) != 1 || pointer.Kind() != reflect.Pointer || pointer.Elem().Kind() != reflect.Slice {
+	if t == nil || len(t.live.importedNamespaces.used) != 1 || pointer.Kind() != reflect.Pointer || pointer.Elem().Kind() != reflect.Slice {
 		return value.Codec{}, value.Root{}, errors.New("a part needs a pointer to a slice, in a task that uses one imported namespace")
 	}
 	typ := t.inst.eng.(*vmEngine).parts.StaticType(pointer.Type().Elem())
-	return t.live.guests.used[0].tx.partCodec(), value.Root{Name: "part", Type: typ, Value: pointer.Elem()}, nil
+	return t.live.importedNamespaces.used[0].tx.partCodec(), value.Root{Name: "part", Type: typ, Value: pointer.Elem()}, nil
 }
 
 // plainError returns an error of a type that a namespace can keep, or nil.

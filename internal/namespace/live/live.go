@@ -87,16 +87,16 @@ type Loaded struct {
 	opt LoadOptions
 	lim limits
 
-	items       ns.Items
-	fingerprint fingerprint // identifies the declarations in items
-	env         *cell.Env
-	spent       bool                     // see Spent
-	sources     subtask.Sources          // checks the source of submitted tasks
-	guests      guestList                // namespaces that the current run imports
-	condition   nsimport.Condition       // of the last run
-	patches     map[string]changes.Patch // see Patches
-	workingCopy *workingCopy             // nil unless the engine has changes that the items lack
-	keeps       bool                     // the present run has come through RunKeeping
+	items              ns.Items
+	fingerprint        fingerprint // identifies the declarations in items
+	env                *cell.Env
+	spent              bool                     // see Spent
+	sources            subtask.Sources          // checks the source of submitted tasks
+	importedNamespaces importedList             // namespaces that the current run imports
+	condition          nsimport.Condition       // of the last run
+	patches            map[string]changes.Patch // see Patches
+	workingCopy        *workingCopy             // nil unless the engine has changes that the items lack
+	keeps              bool                     // the present run has come through RunKeeping
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
 
@@ -335,7 +335,7 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	if err := ctx.Err(); err != nil {
 		return ns.RunResult{}, err
 	}
-	defer func() { l.guests = guestList{} }()
+	defer func() { l.importedNamespaces = importedList{} }()
 	main, call, err := l.prepare(r)
 	if err != nil {
 		return ns.RunResult{}, err
@@ -371,8 +371,8 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 // cleanUp removes from the engine what the next run must not see.
 func (t *tx) cleanUp(failed bool) {
 	l := t.live
-	l.guests.clearVars()
-	if t.run.Discard || len(l.guests.used) > 0 {
+	l.importedNamespaces.clearVars()
+	if t.run.Discard || len(l.importedNamespaces.used) > 0 {
 		t.invalidateVars()
 	} else if failed {
 		t.invalidateChanged()
@@ -398,9 +398,9 @@ func (l *Loaded) checkRun(r ns.Run) error {
 	return nil
 }
 
-// prepare compiles a run with its guests, and checks that it can start.
+// prepare compiles a run with its imported namespaces, and checks that it can start.
 func (l *Loaded) prepare(r ns.Run) (main, call *unit, err error) {
-	if l.guests, err = l.findGuests(r); err != nil {
+	if l.importedNamespaces, err = l.findImportedNamespaces(r); err != nil {
 		return nil, nil, err
 	}
 	if main, call, err = l.compile(r); err != nil {
@@ -411,7 +411,7 @@ func (l *Loaded) prepare(r ns.Run) (main, call *unit, err error) {
 			return nil, nil, err
 		}
 	}
-	if err := l.compileGuests(r, main, call); err != nil {
+	if err := l.compileImportedNamespaces(r, main, call); err != nil {
 		return nil, nil, err
 	}
 	return main, call, l.checkOmitted(r, main, call)
@@ -446,7 +446,7 @@ func (l *Loaded) instanceFor(units ...*unit) (*instance, error) {
 			return nil, err
 		}
 		fresh := inst.eng.LoadCount() == 0
-		if err = inst.loadGuests(&l.guests); err == nil {
+		if err = inst.loadImportedNamespaces(&l.importedNamespaces); err == nil {
 			err = inst.loadAll(units)
 		}
 		if err == nil {
@@ -493,7 +493,7 @@ func (l *Loaded) fits(inst *instance, units []*unit) bool {
 			return false
 		}
 	}
-	return inst.eng.LoadCount() < maxLoads && inst.fitsGuests(&l.guests)
+	return inst.eng.LoadCount() < maxLoads && inst.fitsImportedNamespaces(&l.importedNamespaces)
 }
 
 func (c *engineCache) closeInstance(inst *instance) {

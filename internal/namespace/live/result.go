@@ -137,7 +137,7 @@ func (t *tx) callResult(ctx context.Context, v cell.Var) (result, error) {
 // for it, noJSON holds the reason, and err is nil.
 func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 	at := t.inst.vars[v.Name].v
-	if len(t.live.guests.used) > 0 && cell.HasGuestType(v.Type) { // the codec knows types only by their names
+	if len(t.live.importedNamespaces.used) > 0 && cell.HasImportedType(v.Type) { // the codec knows types only by their names
 		j, err := t.marshalWithMethods(ctx, at)
 		if err != nil {
 			return result{noJSON: err.Error()}, ctx.Err()

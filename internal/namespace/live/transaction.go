@@ -44,7 +44,7 @@ type tx struct {
 func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	began := time.Now()
 	var res ns.RunResult
-	if err := t.live.guests.loadVars(); err != nil {
+	if err := t.live.importedNamespaces.loadVars(); err != nil {
 		return res, err
 	}
 	if main != nil {
@@ -113,10 +113,10 @@ func (t *tx) store(units ...*unit) error {
 	return nil
 }
 
-// addImported adds the changes of the guests to a result. They cannot be told apart by input, so one
-// failed call fails the whole run.
+// addImported adds the changes of the imported namespaces to a result. They cannot be told apart by
+// input, so one failed call fails the whole run.
 func (t *tx) addImported(res *ns.RunResult) (err error) {
-	res.Imported, err = t.live.guests.changes()
+	res.Imported, err = t.live.importedNamespaces.changes()
 	if len(res.Imported) == 0 {
 		return err
 	}
@@ -525,7 +525,7 @@ func (t *tx) rerunCell(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(l.guests.used) == 0 { // guests must stay in their instance
+	if len(l.importedNamespaces.used) == 0 { // imported namespaces must stay in their instance
 		inst, err := l.instanceFor(main, call)
 		if err != nil {
 			return err

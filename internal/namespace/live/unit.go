@@ -53,11 +53,11 @@ func (s *fingerprint) remove(key string, val []byte) {
 
 // unitKey identifies a compiled cell or call.
 type unitKey struct {
-	env       cell.Hash
-	source    string
-	call      string
-	extraVars string // further variables that the unit must load, separated by commas
-	guests    string // guestList.key
+	env                cell.Hash
+	source             string
+	call               string
+	extraVars          string // further variables that the unit must load, separated by commas
+	importedNamespaces string // importedList.key
 }
 
 // unit is a compiled cell or call, with the changes of declarations that it always makes.
@@ -79,7 +79,7 @@ type unit struct {
 // names that the unit must load in any case.
 func (l *Loaded) unit(key unitKey, env *cell.Env, extra ...string) (*unit, error) {
 	code := key
-	key.guests, key.source = l.guests.key, cmp.Or(l.guests.nameless, key.source)
+	key.importedNamespaces, key.source = l.importedNamespaces.key, cmp.Or(l.importedNamespaces.nameless, key.source)
 	var reachable *unit // the complete unit without bystanders
 	for {
 		key.extraVars = strings.Join(extra, ",")
@@ -119,7 +119,7 @@ func (l *Loaded) unit(key unitKey, env *cell.Env, extra ...string) (*unit, error
 }
 
 func (l *Loaded) compileUnit(key unitKey, env *cell.Env, extra []string) (*unit, error) {
-	err := l.comp.SetGuests(l.guests.byName)
+	err := l.comp.SetImportedNamespaces(l.importedNamespaces.byName)
 	if err != nil {
 		return nil, err
 	}

@@ -51,15 +51,15 @@ type vmEngine struct {
 	literals       map[*ast.FuncLit]*cell.Literal // in loaded units
 	storedLiterals map[string]*cell.Literal       // literals in values that were encoded since the last call of Codec, by name
 
-	guests      map[string]*vmEngine    // imported namespaces, by alias
-	ownPackages map[*types.Package]bool // packages of this namespace's loaded units
+	importedNamespaces map[string]*vmEngine    // imported namespaces, by alias
+	ownPackages        map[*types.Package]bool // packages of this namespace's loaded units
 
 	again func() bool // lets Run repeat its unit, see batch; can be nil
 }
 
 func emptyVMEngine(comp *cell.Compiler) *vmEngine {
 	return &vmEngine{comp: comp, declared: map[string][]types.Object{}, unitFuncs: map[int]*types.Func{}, literals: map[*ast.FuncLit]*cell.Literal{},
-		guests: map[string]*vmEngine{}, ownPackages: map[*types.Package]bool{}}
+		importedNamespaces: map[string]*vmEngine{}, ownPackages: map[*types.Package]bool{}}
 }
 
 // sourceBase is the first position of packages that are compiled from source. Positions of
@@ -207,7 +207,7 @@ func (m *vmEngine) Load(u *cell.Unit, defs []cell.Def) error {
 		}
 	}
 	file := m.comp.File(u, defs)
-	made, err := m.parts.LoadWithViews(file, scope, m.guestMembers(file))
+	made, err := m.parts.LoadWithViews(file, scope, m.importedMembers(file))
 	if err != nil {
 		return err
 	}

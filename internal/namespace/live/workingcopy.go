@@ -93,7 +93,7 @@ func (l *Loaded) mayKeep(r ns.Run, units ...*unit) bool {
 	_, hasEngine := l.items[item.EngineKey]
 	usesVM := hasEngine && l.engine == ns.EngineVM
 	wantsToKeep := l.keeps && !r.Discard
-	if !wantsToKeep || !usesVM || len(l.guests.byName) > 0 {
+	if !wantsToKeep || !usesVM || len(l.importedNamespaces.byName) > 0 {
 		return false
 	}
 	return !slices.ContainsFunc(units, (*unit).changesDeclarations)

@@ -159,8 +159,8 @@ func (s search) guardOf(callee []string, arguments []lexeme) (Guard, bool) {
 	if slices.Equal(callee, waitCall) {
 		return Guard{Namespace: s.Name(), Text: text}, shared && !s.imported && s.Name() != "" // the task may only read an import
 	}
-	if guest := s.Import(callee[0]); guest != nil && len(callee) > 1 {
-		s.Scope, s.imported, callee = guest, true, callee[1:]
+	if imported := s.Import(callee[0]); imported != nil && len(callee) > 1 {
+		s.Scope, s.imported, callee = imported, true, callee[1:]
 		shared = shared && len(identifiers(arguments)) == 0
 	}
 	if len(callee) == 1 {

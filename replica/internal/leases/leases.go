@@ -574,7 +574,7 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 	}
 	a.HasCheckpoint, a.MayYield = s.HasCheckpoint(t.ID), apiconv.MayYield(t)
 	d := s.WorkingCopyOf(t)
-	a.GuestSlots, a.StretchSlots = uint32(d.GuestSlots), uint32(d.StoreIntervalSlots)
+	a.GuestSlots, a.StretchSlots = uint32(d.NonLoopSlots), uint32(d.StoreIntervalSlots)
 	if round, position, group := s.RoundOf(t); round > 0 {
 		a.Step = x.stepPlace(round, position, group)
 		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.StoreInterval, d.Count, d.Stores

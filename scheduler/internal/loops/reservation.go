@@ -514,12 +514,12 @@ func (l *Store) lenderOf(t *record.Task, n *record.Namespace) placement.Loop {
 	return n.Tasks[len(n.Tasks)-1].Tenant()
 }
 
-// Allowance returns WorkingCopy.GuestSlots and WorkingCopy.StoreIntervalSlots.
-func (d *WorkingCopyHolders) Allowance(t *record.Task) (guestSlots, storeIntervalSlots int) {
+// Allowance returns WorkingCopy.NonLoopSlots and WorkingCopy.StoreIntervalSlots.
+func (d *WorkingCopyHolders) Allowance(t *record.Task) (nonLoopSlots, storeIntervalSlots int) {
 	w := d.Workers.Get(t.Worker)
 	if w == nil || len(d.Steps.Loops) == 0 || d.Steps.StoreIntervalOf(t) != nil {
 		return 0, 0
 	}
 	a := w.Place.AllowanceFor(&t.Placing, t.Priority, d.Steps.lenderOf(t, d.Namespaces.Get(t.Home())))
-	return a.GuestSlots, a.Anchors
+	return a.NonLoopSlots, a.Anchors
 }

@@ -178,7 +178,7 @@ func (w *Worker) OwesKeptSlot(priority int32) bool {
 		return false
 	}
 	if w.in.tenancy.holdsAnchors {
-		return w.takenFromGuests(priority, 0).slots+w.runningGuests(priority).slots > int(w.capacity.Slots)
+		return w.takenFromNonLoopTasks(priority, 0).slots+w.runningNonLoopTasks(priority).slots > int(w.capacity.Slots)
 	}
 	return w.present().withIdle(w, keptFrom(priority, 0)).slots > int(w.capacity.Slots)
 }

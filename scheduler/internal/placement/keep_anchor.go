@@ -7,18 +7,19 @@ import "slices"
 // A loop with unsaved work on a worker has an anchor there: room for one of its tasks, which no other
 // candidate gets, whatever its priority. The caller ends the anchor when that work is saved.
 //
-// A worker with Capacity.Divides enforces these decisions itself, because each attempt tells it how many
-// slots the tasks outside loops may use (Allowance). Such tasks are called guests. Suppose that a loop
-// keeps two of six slots. The worker can then get hundreds of short guests in advance, and still runs
-// only four at once. It can also get all tasks of an anchored loop, and still gives the next free slot
-// to a guest. So the tasks that merely wait on such a worker do not count as load.
+// A worker with Capacity.Divides enforces these decisions itself, because each attempt tells it how
+// many slots the tasks outside loops may use (Allowance). They are the non-loop tasks. Suppose that
+// a loop keeps two of six slots. The worker can then get hundreds of short non-loop tasks in
+// advance, and still runs only four at once. It can also get all tasks of an anchored loop, and
+// still gives the next free slot to a non-loop task. So the tasks that merely wait on such a worker
+// do not count as load.
 //
 // If loops outnumber their slots, a slot of its own would favour one loop over the others. They then form
 // a crowd, which keeps its slots in common, and whose members take turns in them like any other owners.
 
-// GuestPool is the name under which SetAheadIn sets the guests that a worker with kept slots gets in
-// advance. No pool has a space in its name.
-const GuestPool = "beside loops"
+// NonLoopPool is the name under which SetAheadIn sets the non-loop tasks that a worker with kept
+// slots gets in advance. No pool has a space in its name.
+const NonLoopPool = "beside loops"
 
 // HoldAnchors makes all further decisions follow the rules of this file. No loop may keep a slot yet.
 func (p *Placement) HoldAnchors() { p.tenancy.holdsAnchors = true }
@@ -28,7 +29,8 @@ func (w *Worker) HasKeeps() bool {
 	return w.in.tenancy.keeps > 0 && slices.ContainsFunc(w.tenants(), func(k *tenant) bool { return k.Slots > 0 })
 }
 
-// DividesSlots reports whether the worker separates guests from the slots that loops keep there.
+// DividesSlots reports whether the worker separates non-loop tasks from the slots that loops keep
+// there.
 func (w *Worker) DividesSlots() bool {
 	return w.capacity.Divides && w.in.tenancy.holdsAnchors && w.HasKeeps()
 }
@@ -94,7 +96,7 @@ func (k *Keep) anchors() int {
 	return 0
 }
 
-// yields reports whether the worker lets a guest pass the booked tasks of a tenant.
+// yields reports whether the worker lets a non-loop task pass the booked tasks of a tenant.
 func (w *Worker) yields(k *tenant) bool { return w.capacity.Divides && k.Anchored && k.Each.None() }
 
 // takenByLoops returns what the other loops take of a worker: their bookings, their anchors, and the
@@ -115,8 +117,9 @@ func (w *Worker) takenByLoops(loop Loop, kept keptSlots) (o occupancy) {
 
 func nothingKept(*tenant) int { return 0 }
 
-// takenFromGuests is takenByLoops for the guests with a priority. These can use the slots of the given loop.
-func (w *Worker) takenFromGuests(priority int32, lender Loop) occupancy {
+// takenFromNonLoopTasks is takenByLoops for the non-loop tasks with a priority. These can use the
+// slots of the given loop.
+func (w *Worker) takenFromNonLoopTasks(priority int32, lender Loop) occupancy {
 	o := w.takenByLoops(lender, keptFrom(priority, lender))
 	member, idle := w.crowd(priority)
 	if member == nil {
@@ -130,8 +133,8 @@ func (w *Worker) takenFromGuests(priority int32, lender Loop) occupancy {
 	return o.plus(member.Each, idle)
 }
 
-// guests returns the bookings of the tasks outside loops.
-func (w *Worker) guests() occupancy {
+// nonLoopTasks returns the bookings of the tasks outside loops.
+func (w *Worker) nonLoopTasks() occupancy {
 	o := w.present()
 	for _, k := range w.tenants() {
 		o = occupancy{o.slots - k.used, o.sum.Minus(&k.booked)}
@@ -139,22 +142,24 @@ func (w *Worker) guests() occupancy {
 	return o
 }
 
-// guestsAhead returns the number of guests that the worker gets in advance for each of their slots.
-func (w *Worker) guestsAhead() int {
+// nonLoopTasksAhead returns the number of non-loop tasks that the worker gets in advance for each
+// of their slots.
+func (w *Worker) nonLoopTasksAhead() int {
 	asksForResources := func(k *tenant) bool { return !k.Each.None() }
 	if !w.DividesSlots() || w.requirements > 0 || slices.ContainsFunc(w.tenants(), asksForResources) {
 		return 0
 	}
-	return w.pools[GuestPool].ahead
+	return w.pools[NonLoopPool].ahead
 }
 
-// runningGuests is guests without those that wait on the worker, assuming that they have the given priority.
-func (w *Worker) runningGuests(priority int32) occupancy {
-	o := w.guests()
-	if w.guestsAhead() == 0 {
+// runningNonLoopTasks is nonLoopTasks without those that wait on the worker, assuming that they
+// have the given priority.
+func (w *Worker) runningNonLoopTasks(priority int32) occupancy {
+	o := w.nonLoopTasks()
+	if w.nonLoopTasksAhead() == 0 {
 		return o
 	}
-	open := int(w.capacity.Slots) - w.takenFromGuests(priority, 0).slots
+	open := int(w.capacity.Slots) - w.takenFromNonLoopTasks(priority, 0).slots
 	return occupancy{}.plus(nothing.Amounts, min(o.slots, max(open, 1)))
 }
 
@@ -169,7 +174,7 @@ func (w *Worker) hasDividedCapacity() bool {
 			load -= max(k.used-1, 0)
 		}
 	}
-	return load < int(w.capacity.Slots)*(1+max(w.capacity.Ahead, w.guestsAhead()))
+	return load < int(w.capacity.Slots)*(1+max(w.capacity.Ahead, w.nonLoopTasksAhead()))
 }
 
 // admits reports whether the kept slots allow a candidate on a worker that has capacity.
@@ -179,7 +184,7 @@ func (w *Worker) admits(t *Task, prefer Preference) bool {
 	case prefer.Alone && w.hasAnchorBeside(prefer.Loop):
 		return false
 	case prefer.Loop == 0:
-		return !w.isAwaitedByLarger && w.admitsGuest(t)
+		return !w.isAwaitedByLarger && w.admitsNonLoopTask(t)
 	case !w.leavesAnchors(t, own):
 		return false
 	case own.used < own.Share && !own.Crowded:
@@ -187,14 +192,14 @@ func (w *Worker) admits(t *Task, prefer Preference) bool {
 	case w.isAwaitedByLarger:
 		return false
 	}
-	if w.hasRoomBesideKeeps(t, own, w.guests()) {
+	if w.hasRoomBesideKeeps(t, own, w.nonLoopTasks()) {
 		return true
 	}
 	if w.isWantedByOthers(t, func(*subqueue) bool { return true }) {
-		return w.hasRoomBesideKeeps(t, own, w.runningGuests(t.priority)) || w.givesTurnInAdvance(t, own)
+		return w.hasRoomBesideKeeps(t, own, w.runningNonLoopTasks(t.priority)) || w.givesTurnInAdvance(t, own)
 	}
 	mayQueue := !w.keepsFrom(t.priority, own.loop) && w.hasPlainCapacity()
-	return mayQueue || w.hasRoomBesideKeeps(t, own, w.runningGuests(lowest))
+	return mayQueue || w.hasRoomBesideKeeps(t, own, w.runningNonLoopTasks(lowest))
 }
 
 // givesTurnInAdvance reports whether a loop without a share can queue on a worker that others want. Short
@@ -212,22 +217,23 @@ func (w *Worker) tenantOrNone(loop Loop) tenant {
 	return tenant{loop: loop}
 }
 
-func (w *Worker) admitsGuest(t *Task) bool {
+func (w *Worker) admitsNonLoopTask(t *Task) bool {
 	if !w.keepsFrom(t.priority, 0) {
 		return t.requirement() != nothing || w.hasPlainCapacity()
 	}
-	loops, guests := w.takenFromGuests(t.priority, 0), w.guests()
-	if loops.with(guests).roomOn(w, t.requirement().Amounts) > 0 {
+	loops, nonLoopTasks := w.takenFromNonLoopTasks(t.priority, 0), w.nonLoopTasks()
+	if loops.with(nonLoopTasks).roomOn(w, t.requirement().Amounts) > 0 {
 		return true
 	}
-	ahead, open := w.guestsAhead(), int(w.capacity.Slots)-loops.slots
-	return ahead > 0 && t.requirement() == nothing && guests.slots < open*(1+ahead)
+	ahead, open := w.nonLoopTasksAhead(), int(w.capacity.Slots)-loops.slots
+	return ahead > 0 && t.requirement() == nothing && nonLoopTasks.slots < open*(1+ahead)
 }
 
-// hasRoomBesideKeeps reports whether a further task of a loop could start at once beside the given guests.
-func (w *Worker) hasRoomBesideKeeps(t *Task, own tenant, guests occupancy) bool {
+// hasRoomBesideKeeps reports whether a further task of a loop could start at once beside the given
+// non-loop tasks.
+func (w *Worker) hasRoomBesideKeeps(t *Task, own tenant, nonLoopTasks occupancy) bool {
 	others := w.takenByLoops(own.loop, keptFrom(t.priority, own.loop))
-	return others.with(guests).with(own.bookings()).roomOn(w, t.requirement().Amounts) > 0
+	return others.with(nonLoopTasks).with(own.bookings()).roomOn(w, t.requirement().Amounts) > 0
 }
 
 // leavesAnchors reports whether a further task of a loop leaves room for the anchors of the other loops.
@@ -235,7 +241,7 @@ func (w *Worker) leavesAnchors(t *Task, own tenant) bool {
 	if !w.hasAnchorBeside(own.loop) {
 		return true
 	}
-	o := w.takenByLoops(own.loop, nothingKept).with(w.runningGuests(lowest)).with(own.bookings())
+	o := w.takenByLoops(own.loop, nothingKept).with(w.runningNonLoopTasks(lowest)).with(own.bookings())
 	return o.roomOn(w, t.requirement().Amounts) > 0
 }
 
@@ -273,17 +279,17 @@ func (w *Worker) admitsBound(t *Task, prefer Preference) bool {
 	case own.used < own.Share:
 		return true
 	case w.keepsFrom(t.priority, own.loop):
-		return w.hasRoomBesideKeeps(t, own, w.runningGuests(t.priority))
+		return w.hasRoomBesideKeeps(t, own, w.runningNonLoopTasks(t.priority))
 	}
 	cannotPass := func(sub *subqueue) bool { return !w.yields(&own) || sub.requirement != nil }
-	return !w.isWantedByOthers(t, cannotPass) || (!w.isAwaitedByLarger && w.hasRoomBesideKeeps(t, own, w.guests()))
+	return !w.isWantedByOthers(t, cannotPass) || (!w.isAwaitedByLarger && w.hasRoomBesideKeeps(t, own, w.nonLoopTasks()))
 }
 
 // AwaitsAnchor reports whether a candidate would fit on the worker if loops gave up their anchors there.
 // It counts an anchor of the size keep for the given loop, even if that loop has none yet.
 func (w *Worker) AwaitsAnchor(t *Task, loop Loop, keep Keep) bool {
 	kept := keptFrom(t.priority, 0)
-	without, anchors := w.guests(), occupancy{}.plus(keep.Each, 1)
+	without, anchors := w.nonLoopTasks(), occupancy{}.plus(keep.Each, 1)
 	for _, k := range w.tenants() {
 		switch {
 		case k.loop == loop:
@@ -299,8 +305,8 @@ func (w *Worker) AwaitsAnchor(t *Task, loop Loop, keep Keep) bool {
 
 // Allowance tells a worker how an attempt shares its slots with loops. The zero value sets no limit.
 type Allowance struct {
-	GuestSlots int // for a guest: it starts only while fewer guests run
-	Anchors    int // slots that it must leave to the loops with anchors
+	NonLoopSlots int // for a non-loop task: it starts only while fewer non-loop tasks run
+	Anchors      int // slots that it must leave to the loops with anchors
 }
 
 // AllowanceFor returns the Allowance of a booked task that belongs to no anchored loop. The task can use
@@ -315,7 +321,7 @@ func (w *Worker) AllowanceFor(t *Task, priority int32, loop Loop) (a Allowance) 
 		}
 	}
 	if loop == 0 && w.keepsFrom(priority, 0) {
-		a.GuestSlots = max(int(w.capacity.Slots)-w.takenFromGuests(priority, 0).slots, 1)
+		a.NonLoopSlots = max(int(w.capacity.Slots)-w.takenFromNonLoopTasks(priority, 0).slots, 1)
 	}
 	return a
 }

@@ -114,9 +114,9 @@ func (w *Worker) RoomFor(loop Loop, priority int32, each resources.Amounts) Room
 		Free:     others.withIdle(w, kept).roomOn(w, each),
 	}
 	if w.in.tenancy.holdsAnchors {
-		guests := w.runningGuests(lowest)
-		room.Vacant = guests.with(w.takenByLoops(loop, nothingKept)).roomOn(w, each)
-		room.Free = w.runningGuests(priority).with(w.takenFromGuests(priority, loop)).roomOn(w, each)
+		nonLoopTasks := w.runningNonLoopTasks(lowest)
+		room.Vacant = nonLoopTasks.with(w.takenByLoops(loop, nothingKept)).roomOn(w, each)
+		room.Free = w.runningNonLoopTasks(priority).with(w.takenFromNonLoopTasks(priority, loop)).roomOn(w, each)
 	}
 	return room
 }

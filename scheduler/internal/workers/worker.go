@@ -256,7 +256,7 @@ func smoothed(average, took int64) int64 {
 func (l *List) MeasureReport(t *record.Task, status record.Status, took int64) {
 	if !status.Faulted() && status != record.Elsewhere {
 		l.measureIn(l.Get(t.Worker), t.Placing.Pool(), took)
-		l.measureGuest(t, took)
+		l.measureNonLoopTask(t, took)
 	}
 }
 
@@ -264,7 +264,7 @@ func (l *List) MeasureReport(t *record.Task, status record.Status, took int64) {
 func (l *List) StopAhead(w *record.Worker) {
 	w.Average = max(w.Average, record.Lookahead)
 	w.Place.StopAhead()
-	l.stopGuestsAhead(w)
+	l.stopNonLoopTasksAhead(w)
 	l.Touch(w)
 }
 
@@ -407,17 +407,17 @@ func (l *List) SetOffer(w *record.Worker, o record.Offer) {
 	l.Touch(w)
 }
 
-// measureGuest follows the report of an attempt.
-func (l *List) measureGuest(t *record.Task, took int64) {
-	if w := l.Get(t.Worker); t.IsGuestOn(w) {
-		l.measureIn(w, record.GuestPool, took)
+// measureNonLoopTask follows the report of an attempt.
+func (l *List) measureNonLoopTask(t *record.Task, took int64) {
+	if w := l.Get(t.Worker); t.IsNonLoopTaskOn(w) {
+		l.measureIn(w, record.NonLoopPool, took)
 	}
 }
 
-// stopGuestsAhead is the part of StopAhead for that average.
-func (l *List) stopGuestsAhead(w *record.Worker) {
-	if w.AverageIn(record.GuestPool) < record.Lookahead {
-		l.StopAheadIn(w, record.GuestPool)
+// stopNonLoopTasksAhead is the part of StopAhead for that average.
+func (l *List) stopNonLoopTasksAhead(w *record.Worker) {
+	if w.AverageIn(record.NonLoopPool) < record.Lookahead {
+		l.StopAheadIn(w, record.NonLoopPool)
 	}
 }
 

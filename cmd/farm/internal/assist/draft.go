@@ -19,8 +19,8 @@ import (
 const (
 	// mainPath is the path of every namespace's package. So cells see the private fields of imported ones.
 	mainPath = "main"
-	// maxGuests is the number of imported namespaces that one call reads.
-	maxGuests = 8
+	// maxImportedNamespaces is the number of imported namespaces that one call reads.
+	maxImportedNamespaces = 8
 	// noCursor stands for the position in a draft that has none.
 	noCursor = -1
 )
@@ -65,7 +65,7 @@ func (a *Assistant) check(ctx context.Context, code string, start, end int) *dra
 	// Of two declarations with one name the type checker keeps the first, so the cell comes first.
 	file := *own.file
 	file.Decls = append(d.cellDecls(current), own.file.Decls...)
-	guests := 0
+	imported := 0
 	conf := types.Config{
 		Error: func(err error) {
 			if e, ok := errors.AsType[types.Error](err); ok {
@@ -73,12 +73,12 @@ func (a *Assistant) check(ctx context.Context, code string, start, end int) *dra
 			}
 		},
 		Importer: importerFunc(func(path string) (*types.Package, error) {
-			name, isGuest := strings.CutPrefix(path, nsimport.Prefix)
-			if !isGuest || guests == maxGuests || !mentions(code, &file, path) {
+			name, isImportedNamespace := strings.CutPrefix(path, nsimport.Prefix)
+			if !isImportedNamespace || imported == maxImportedNamespaces || !mentions(code, &file, path) {
 				return d.library.Import(path)
 			}
-			guests++
-			return d.importGuest(ctx, a.store, name)
+			imported++
+			return d.importNamespace(ctx, a.store, name)
 		}),
 	}
 	d.pkg, _ = conf.Check(mainPath, d.fset, []*ast.File{&file}, d.info) // an unfinished cell has errors
@@ -106,13 +106,13 @@ func mentions(code string, file *ast.File, path string) (found bool) {
 	return false
 }
 
-func (d *draft) importGuest(ctx context.Context, s store, name string) (*types.Package, error) {
+func (d *draft) importNamespace(ctx context.Context, s store, name string) (*types.Package, error) {
 	info, err := s.show(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	conf := types.Config{Importer: d.library, Error: func(error) {}}
-	pkg, _ := conf.Check(mainPath, d.fset, []*ast.File{d.parseNamespace(info).file}, nil) // its own guests are missing
+	pkg, _ := conf.Check(mainPath, d.fset, []*ast.File{d.parseNamespace(info).file}, nil) // its own imported namespaces are missing
 	pkg.SetName(name)
 	return pkg, nil
 }

@@ -98,5 +98,7 @@ func MemberName(o types.Object) string {
 	return o.Name()
 }
 
-// IsGuest reports whether p is the package of an imported namespace.
-func IsGuest(p *types.Package) bool { return p != nil && p.Path() == "main" && p.Name() != "main" }
+// IsImportedNamespace reports whether p is the package of an imported namespace.
+func IsImportedNamespace(p *types.Package) bool {
+	return p != nil && p.Path() == "main" && p.Name() != "main"
+}

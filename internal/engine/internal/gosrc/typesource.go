@@ -34,7 +34,7 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 		if o.Pkg() != nil && o.Parent() != o.Pkg().Scope() {
 			return fmt.Errorf("its type %s is declared inside a function: declare it at top level", o.Name())
 		}
-		if o.Pkg() != nil && o.Pkg() != self && !IsGuest(o.Pkg()) && !o.Exported() {
+		if o.Pkg() != nil && o.Pkg() != self && !IsImportedNamespace(o.Pkg()) && !o.Exported() {
 			return fmt.Errorf("its type %s is not exported by its package: convert the value to another type", t)
 		}
 		return each(slices.Collect(t.TypeArgs().Types())...)
@@ -58,7 +58,7 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 		}
 	case *types.Struct:
 		for f := range t.Fields() {
-			if !f.Exported() && f.Pkg() != self && !IsGuest(f.Pkg()) {
+			if !f.Exported() && f.Pkg() != self && !IsImportedNamespace(f.Pkg()) {
 				return fmt.Errorf("its type has the unexported field %s of another package", f.Name())
 			}
 			if err := each(f.Type()); err != nil {

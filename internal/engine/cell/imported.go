@@ -13,50 +13,53 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// A guest is a namespace that a cell imports. For the type checker it is another package with the
-// path main. So its types differ from the cell's types, but their unexported fields are accessible.
+// An imported namespace is one that a cell imports. For the type checker it is another package with
+// the path main. So its types differ from the cell's types, but their unexported fields are
+// accessible.
 
-// Guest describes an imported namespace.
-type Guest struct {
+// ImportedNamespace describes a namespace that a task imports.
+type ImportedNamespace struct {
 	Alias string // name in the cell; the first in sorted order if there are several
 	Env   *Env
 }
 
-// MissingImportsError reports that a cell uses namespaces which SetGuests has not provided.
+// MissingImportsError reports that a cell uses namespaces which SetImportedNamespaces has not
+// provided.
 type MissingImportsError struct{ Namespaces []string }
 
 func (e *MissingImportsError) Error() string {
 	return "the code uses namespace " + strings.Join(e.Namespaces, ", ")
 }
 
-// SetGuests sets the namespaces that the following cells can use, by name.
-func (c *Compiler) SetGuests(guests map[string]Guest) error {
-	c.importer.guests = nil
+// SetImportedNamespaces sets the namespaces that the following cells can use, by name.
+func (c *Compiler) SetImportedNamespaces(imported map[string]ImportedNamespace) error {
+	c.importer.importedNamespaces = nil
 	packages := map[string]*types.Package{}
-	for name, g := range guests {
-		if g.Env.asGuest[g.Alias] == nil {
+	for name, g := range imported {
+		if g.Env.asImportedNamespace[g.Alias] == nil {
 			pkg, err := g.Env.checkSignatures()
 			if err != nil {
 				return fmt.Errorf("namespace %s: %w", name, err)
 			}
 			pkg.SetName(g.Alias)
-			if g.Env.asGuest == nil || len(g.Env.asGuest) > maxAliases {
-				g.Env.asGuest = map[string]*types.Package{}
+			if g.Env.asImportedNamespace == nil || len(g.Env.asImportedNamespace) > maxAliases {
+				g.Env.asImportedNamespace = map[string]*types.Package{}
 			}
-			g.Env.asGuest[g.Alias] = pkg
+			g.Env.asImportedNamespace[g.Alias] = pkg
 		}
-		packages[name] = g.Env.asGuest[g.Alias]
+		packages[name] = g.Env.asImportedNamespace[g.Alias]
 	}
-	c.importer.guests = packages
+	c.importer.importedNamespaces = packages
 	return nil
 }
 
 // maxAliases is the number of names under which an Env caches its types.
 const maxAliases = 2048
 
-// guest returns the package of a namespace. It is empty if SetGuests has not provided it.
-func (im *cellImporter) guest(name string) *types.Package {
-	if p := im.guests[name]; p != nil {
+// importedNamespace returns the package of a namespace. It is empty if SetImportedNamespaces has
+// not provided it.
+func (im *cellImporter) importedNamespace(name string) *types.Package {
+	if p := im.importedNamespaces[name]; p != nil {
 		return p
 	}
 	p := types.NewPackage(nsimport.Prefix+name, name)
@@ -64,11 +67,11 @@ func (im *cellImporter) guest(name string) *types.Package {
 	return p
 }
 
-func isGuestPath(path string) bool { return strings.HasPrefix(path, nsimport.Prefix) }
+func isNamespacePath(path string) bool { return strings.HasPrefix(path, nsimport.Prefix) }
 
-// isGuestMember reports whether an imported namespace declares o at top level.
-func isGuestMember(o types.Object) bool {
-	return o != nil && gosrc.IsGuest(o.Pkg()) && o.Parent() == o.Pkg().Scope()
+// isImportedMember reports whether an imported namespace declares o at top level.
+func isImportedMember(o types.Object) bool {
+	return o != nil && gosrc.IsImportedNamespace(o.Pkg()) && o.Parent() == o.Pkg().Scope()
 }
 
 // Aliases returns the namespaces that a cell of e can name, by their names in the cell. imports are
@@ -87,41 +90,41 @@ func (e *Env) Aliases(imports []nsimport.Spec) map[string]string {
 	return aliases
 }
 
-// mentionsGuest reports whether a declaration may use an imported namespace. The check of its body
-// then does not remain valid, because that namespace can change.
-func (e *Env) mentionsGuest(d *Decl) bool {
+// mentionsImportedNamespace reports whether a declaration may use an imported namespace. The check
+// of its body then does not remain valid, because that namespace can change.
+func (e *Env) mentionsImportedNamespace(d *Decl) bool {
 	for name := range d.mentioned {
-		if isGuestPath(e.Imports[name]) {
+		if isNamespacePath(e.Imports[name]) {
 			return true
 		}
 	}
 	return false
 }
 
-// checkGuestImport checks the import of a namespace under a name. The name can stand for another
-// namespace than in earlier cells.
-func (pc *parsedCell) checkGuestImport(is *ast.ImportSpec, name, path string) error {
+// checkNamespaceImport checks the import of a namespace under a name. The name can stand for
+// another namespace than in earlier cells.
+func (pc *parsedCell) checkNamespaceImport(is *ast.ImportSpec, name, path string) error {
 	if !token.IsIdentifier(name) || name == "main" || name == "init" {
 		return pc.errorAt(is.Pos(), "%s cannot be a name in Go code: write import other %q", name, path)
 	}
-	if old := pc.imports[name]; isGuestPath(old) && pc.guestImports[name] == nil {
+	if old := pc.imports[name]; isNamespacePath(old) && pc.namespaceImports[name] == nil {
 		delete(pc.imports, name)
 	}
-	pc.guestImports[name] = is
+	pc.namespaceImports[name] = is
 	return nil
 }
 
-// checkRenamedGuests returns an error if an import would redirect a declaration of an earlier cell
-// to another namespace.
-func (pc *parsedCell) checkRenamedGuests() error {
-	for _, name := range slices.Sorted(maps.Keys(pc.guestImports)) {
+// checkRenamedImportedNamespaces returns an error if an import would redirect a declaration of an
+// earlier cell to another namespace.
+func (pc *parsedCell) checkRenamedImportedNamespaces() error {
+	for _, name := range slices.Sorted(maps.Keys(pc.namespaceImports)) {
 		old := pc.before.Imports[name]
 		if old == "" || old == pc.imports[name] {
 			continue
 		}
 		for _, d := range pc.kept {
 			if d.mentioned[name] && !pc.declares(d.Key) {
-				return pc.errorAt(pc.guestImports[name].Pos(), "%s names %q in %s: choose another name, or declare %[3]s again", name, old, d.Key)
+				return pc.errorAt(pc.namespaceImports[name].Pos(), "%s names %q in %s: choose another name, or declare %[3]s again", name, old, d.Key)
 			}
 		}
 	}
@@ -146,7 +149,7 @@ func allowUnexported(list []types.Error, info *types.Info) []types.Error {
 	}
 	members := map[token.Pos]bool{}
 	for id, o := range info.Uses {
-		if isGuestMember(o) {
+		if isImportedMember(o) {
 			members[id.Pos()] = true
 		}
 	}
@@ -157,7 +160,7 @@ func allowUnexported(list []types.Error, info *types.Info) []types.Error {
 func missingImports(info *types.Info) error {
 	names := map[string]bool{}
 	for _, o := range info.Uses {
-		if p, ok := o.(*types.PkgName); ok && isGuestPath(p.Imported().Path()) {
+		if p, ok := o.(*types.PkgName); ok && isNamespacePath(p.Imported().Path()) {
 			names[p.Imported().Name()] = true
 		}
 	}
@@ -167,11 +170,11 @@ func missingImports(info *types.Info) error {
 	return &MissingImportsError{slices.Sorted(maps.Keys(names))}
 }
 
-// guestMembers returns the value of Unit.GuestMembers.
-func (cc *checkedCell) guestMembers() map[string][]string {
+// importedMembers returns the value of Unit.GuestMembers.
+func (cc *checkedCell) importedMembers() map[string][]string {
 	members := map[string][]string{}
 	for _, o := range cc.info.Uses {
-		if isGuestMember(o) {
+		if isImportedMember(o) {
 			members[o.Pkg().Name()] = append(members[o.Pkg().Name()], o.Name())
 		}
 	}

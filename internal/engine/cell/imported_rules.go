@@ -28,16 +28,17 @@ func DeclaredTypes(t types.Type, fn func(*types.TypeName)) {
 	}
 }
 
-// HasGuestType reports whether t names a type of an imported namespace.
-func HasGuestType(t types.Type) (found bool) {
-	DeclaredTypes(t, func(o *types.TypeName) { found = found || gosrc.IsGuest(o.Pkg()) })
+// HasImportedType reports whether t names a type of an imported namespace.
+func HasImportedType(t types.Type) (found bool) {
+	DeclaredTypes(t, func(o *types.TypeName) { found = found || gosrc.IsImportedNamespace(o.Pkg()) })
 	return found
 }
 
-// checkGuestRules returns an error if the cell stores a value in an imported namespace that does not
-// declare its type. unkeepable is the error that applies only if the cell's own namespace is kept.
-func (cc *checkedCell) checkGuestRules() (unkeepable, err error) {
-	if len(cc.c.importer.guests) == 0 {
+// checkNamespaceImportRules returns an error if the cell stores a value in an imported namespace
+// that does not declare its type. unkeepable is the error that applies only if the cell's own
+// namespace is kept.
+func (cc *checkedCell) checkNamespaceImportRules() (unkeepable, err error) {
+	if len(cc.c.importer.importedNamespaces) == 0 {
 		return nil, nil
 	}
 	ast.Inspect(cc.file, func(n ast.Node) bool {
@@ -50,7 +51,7 @@ func (cc *checkedCell) checkGuestRules() (unkeepable, err error) {
 			case v == nil || !types.IsInterface(cc.info.TypeOf(target)): // the type checker covers the others
 			case v.Pkg() == cc.pkg && unkeepable == nil:
 				unkeepable = cc.checkStore(target, v, cc.info.TypeOf(a.Rhs[i]))
-			case gosrc.IsGuest(v.Pkg()) && err == nil:
+			case gosrc.IsImportedNamespace(v.Pkg()) && err == nil:
 				err = cc.checkStore(target, v, cc.info.TypeOf(a.Rhs[i]))
 			}
 		}
@@ -68,7 +69,7 @@ func (cc *checkedCell) storedVar(x ast.Expr) types.Object {
 	case *ast.IndexExpr:
 		return cc.storedVar(x.X)
 	case *ast.SelectorExpr:
-		if o := cc.info.Uses[x.Sel]; isGuestMember(o) {
+		if o := cc.info.Uses[x.Sel]; isImportedMember(o) {
 			return o
 		}
 		return cc.storedVar(x.X)
@@ -87,7 +88,7 @@ func (cc *checkedCell) checkStore(at ast.Expr, v types.Object, t types.Type) (er
 			return
 		}
 		name := o.Name()
-		if gosrc.IsGuest(o.Pkg()) {
+		if gosrc.IsImportedNamespace(o.Pkg()) {
 			name = o.Pkg().Name() + "." + name
 		}
 		err = cc.errorAt(at.Pos(), "%s cannot store a value of type %s, which another namespace declares: convert the value, or use a variable inside a block",
@@ -110,7 +111,7 @@ func (cc *checkedCell) checkKept() (err error) {
 			fixed = gosrc.WithoutBody(d.node)
 		}
 		ast.Inspect(fixed, func(n ast.Node) bool {
-			if s, ok := n.(*ast.SelectorExpr); ok && err == nil && isGuestMember(cc.info.Uses[s.Sel]) {
+			if s, ok := n.(*ast.SelectorExpr); ok && err == nil && isImportedMember(cc.info.Uses[s.Sel]) {
 				err = cc.errorAt(s.Pos(), "%s cannot use %s here: in a named namespace, only statements and the bodies of functions without receiver "+
 					"and type parameters can use other namespaces", d.Key, types.ExprString(s))
 			}

@@ -13,35 +13,35 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// A guest is a namespace that a run imports. It shares the machine of the run's instance, but has its
-// own declarations and variables there, under its alias. An empty unit for the members that the code
-// uses decodes and encodes them, just as in the guest's own tasks.
+// An imported namespace is one that a run imports. It shares the machine of the run's instance, but
+// has its own declarations and variables there, under its alias. An empty unit for the members that
+// the code uses decodes and encodes them, just as in the imported namespace's own tasks.
 //
-// Compiled code depends on the aliases and on the declarations of the guests, and not on their names.
-// So one unit serves a transfer between any two accounts.
-type guest struct {
+// Compiled code depends on the aliases and on the declarations of the imported namespaces, and not
+// on their names. So one unit serves a transfer between any two accounts.
+type importedNamespace struct {
 	name, alias string
 	unit        *unit
 	tx          tx
 }
 
-// guestList holds the guests of the current run. The zero value has none.
-type guestList struct {
-	byName    map[string]cell.Guest
-	mainAlias map[string]string // alias under which a guest is loaded, by each of its aliases
-	key       string            // identifies the aliases and the declarations behind them
-	nameless  string            // source of a private cell without the names of its namespaces
-	used      []*guest          // guests whose members the code can reach
+// importedList holds the imported namespaces of the current run. The zero value has none.
+type importedList struct {
+	byName    map[string]cell.ImportedNamespace
+	mainAlias map[string]string    // alias under which an imported namespace is loaded, by each of its aliases
+	key       string               // identifies the aliases and the declarations behind them
+	nameless  string               // source of a private cell without the names of its namespaces
+	used      []*importedNamespace // imported namespaces whose members the code can reach
 }
 
-// findGuests prepares the compilation of a run that has imports.
-func (l *Loaded) findGuests(r ns.Run) (g guestList, err error) {
+// findImportedNamespaces prepares the compilation of a run that has imports.
+func (l *Loaded) findImportedNamespaces(r ns.Run) (g importedList, err error) {
 	if len(r.Imports) == 0 || l.engine != ns.EngineVM {
 		return g, nil
 	}
 	specs := nsimport.List(r.Source)
 	aliases := l.env.Aliases(specs)
-	g.byName, err = r.Imports.Guests(aliases, func(items ns.Items) (*cell.Env, error) { return l.envOf(items, fingerprintOf(items)) })
+	g.byName, err = r.Imports.ImportedNamespaces(aliases, func(items ns.Items) (*cell.Env, error) { return l.envOf(items, fingerprintOf(items)) })
 	if err != nil {
 		return g, err
 	}
@@ -67,9 +67,9 @@ func (l *Loaded) findGuests(r ns.Run) (g guestList, err error) {
 	return g, nil
 }
 
-// compileGuests compiles the members of the guests that the units use.
-func (l *Loaded) compileGuests(r ns.Run, units ...*unit) error {
-	for name, x := range l.guests.byName {
+// compileImportedNamespaces compiles the members of the imported namespaces that the units use.
+func (l *Loaded) compileImportedNamespaces(r ns.Run, units ...*unit) error {
+	for name, x := range l.importedNamespaces.byName {
 		var members []string
 		for _, u := range units {
 			if u != nil {
@@ -91,12 +91,13 @@ func (l *Loaded) compileGuests(r ns.Run, units ...*unit) error {
 		if err != nil {
 			return fmt.Errorf("namespace %s: %w", name, err)
 		}
-		l.guests.used = append(l.guests.used, &guest{name, x.Alias, u, tx{live: host, env: x.Env, touched: map[string]cell.Var{}}})
+		l.importedNamespaces.used = append(l.importedNamespaces.used, &importedNamespace{name, x.Alias, u, tx{live: host, env: x.Env, touched: map[string]cell.Var{}}})
 	}
 	return nil
 }
 
-// checkOmitted returns an error if the units or the guests need values that the run lacks.
+// checkOmitted returns an error if the units or the imported namespaces need values that the run
+// lacks.
 func (l *Loaded) checkOmitted(r ns.Run, units ...*unit) error {
 	if len(r.Omitted) == 0 {
 		return nil
@@ -112,7 +113,7 @@ func (l *Loaded) checkOmitted(r ns.Run, units ...*unit) error {
 			add(r.Task.Namespace, u)
 		}
 	}
-	for _, g := range l.guests.used {
+	for _, g := range l.importedNamespaces.used {
 		add(g.name, g.unit)
 	}
 	if missing := slices.DeleteFunc(slices.Clone(r.Omitted), func(x ns.ItemName) bool { return !needed[x] }); len(missing) > 0 {
@@ -121,37 +122,37 @@ func (l *Loaded) checkOmitted(r ns.Run, units ...*unit) error {
 	return nil
 }
 
-// maxGuestLoads is the number of units of guests after which an instance is replaced.
-const maxGuestLoads = 4096
+// maxImportLoads is the number of units of imported namespaces after which an instance is replaced.
+const maxImportLoads = 4096
 
-// fitsGuests reports whether the aliases have no other meaning in the instance.
-func (inst *instance) fitsGuests(g *guestList) bool {
+// fitsImportedNamespaces reports whether the aliases have no other meaning in the instance.
+func (inst *instance) fitsImportedNamespaces(g *importedList) bool {
 	for alias, main := range g.mainAlias {
 		if old, ok := inst.mainAlias[alias]; ok && old != main {
 			return false
 		}
 	}
-	return inst.guestLoads < maxGuestLoads && !slices.ContainsFunc(g.used, func(x *guest) bool {
-		return inst.guests[x.alias] != nil && !inst.guests[x.alias].compatible(x.unit.Unit)
+	return inst.importLoads < maxImportLoads && !slices.ContainsFunc(g.used, func(x *importedNamespace) bool {
+		return inst.importedNamespaces[x.alias] != nil && !inst.importedNamespaces[x.alias].compatible(x.unit.Unit)
 	})
 }
 
-// loadGuests loads the declarations of the guests.
-func (inst *instance) loadGuests(g *guestList) error {
+// loadImportedNamespaces loads the declarations of the imported namespaces.
+func (inst *instance) loadImportedNamespaces(g *importedList) error {
 	for alias, main := range g.mainAlias {
 		if inst.mainAlias[alias] != "" {
 			continue
 		}
 		inst.mainAlias[alias] = main
-		if eng := inst.eng.(*vmEngine).addGuest(alias, main); inst.guests[main] == nil {
-			inst.guests[main] = emptyInstance(inst.gate)
-			inst.guests[main].eng = eng
+		if eng := inst.eng.(*vmEngine).addImportedNamespace(alias, main); inst.importedNamespaces[main] == nil {
+			inst.importedNamespaces[main] = emptyInstance(inst.gate)
+			inst.importedNamespaces[main].eng = eng
 		}
 	}
 	for _, x := range g.used {
-		x.tx.inst = inst.guests[x.alias]
+		x.tx.inst = inst.importedNamespaces[x.alias]
 		if !x.tx.inst.units[x.unit.Number] {
-			inst.guestLoads++
+			inst.importLoads++
 		}
 		if err := x.tx.inst.load(x.unit.Unit); err != nil {
 			return err
@@ -160,8 +161,8 @@ func (inst *instance) loadGuests(g *guestList) error {
 	return nil
 }
 
-// loadVars decodes the variables of the guests.
-func (g *guestList) loadVars() error {
+// loadVars decodes the variables of the imported namespaces.
+func (g *importedList) loadVars() error {
 	for _, x := range g.used {
 		if err := x.tx.loadVars(x.unit); err != nil {
 			return fmt.Errorf("namespace %s: %w", x.name, err)
@@ -170,8 +171,8 @@ func (g *guestList) loadVars() error {
 	return nil
 }
 
-// changes returns the deltas of the guests that the run has changed.
-func (g *guestList) changes() (deltas map[string]ns.Delta, err error) {
+// changes returns the deltas of the imported namespaces that the run has changed.
+func (g *importedList) changes() (deltas map[string]ns.Delta, err error) {
 	for _, x := range g.used {
 		if err = x.tx.encodeChanges(); err == nil && !x.tx.delta.Empty() {
 			err = x.tx.finishDelta()
@@ -190,9 +191,9 @@ func (g *guestList) changes() (deltas map[string]ns.Delta, err error) {
 	return deltas, nil
 }
 
-// clearVars releases the values of the guests. They can share memory with other namespaces now, so
-// the next run must decode them again.
-func (g *guestList) clearVars() {
+// clearVars releases the values of the imported namespaces. They can share memory with other
+// namespaces now, so the next run must decode them again.
+func (g *importedList) clearVars() {
 	for _, x := range g.used {
 		for name := range x.tx.touched {
 			x.tx.inst.vars[name].clear()

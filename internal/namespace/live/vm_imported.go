@@ -11,28 +11,29 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// addGuest returns the engine of the guest that is loaded under the alias main, and lets code also
-// call it alias. That engine only loads declarations and serves the codec.
-func (m *vmEngine) addGuest(alias, main string) *vmEngine {
-	if m.guests[main] == nil {
+// addImportedNamespace returns the engine of the imported namespace that is loaded under the alias
+// main, and lets code also call it alias. That engine only loads declarations and serves the codec.
+func (m *vmEngine) addImportedNamespace(alias, main string) *vmEngine {
+	if m.importedNamespaces[main] == nil {
 		g := emptyVMEngine(m.comp)
 		g.parts, g.files = m.parts, m.files
-		m.guests[main] = g
+		m.importedNamespaces[main] = g
 	}
-	m.guests[alias] = m.guests[main]
-	return m.guests[main]
+	m.importedNamespaces[alias] = m.importedNamespaces[main]
+	return m.importedNamespaces[main]
 }
 
-// guestMembers returns the loaded objects of the guests that a file imports, by import path.
-func (m *vmEngine) guestMembers(f *ast.File) map[string][]types.Object {
+// importedMembers returns the loaded objects of the imported namespaces that a file imports, by
+// import path.
+func (m *vmEngine) importedMembers(f *ast.File) map[string][]types.Object {
 	members := map[string][]types.Object{}
 	for _, spec := range f.Imports {
 		path, _ := strconv.Unquote(spec.Path.Value)
 		if !strings.HasPrefix(path, nsimport.Prefix) {
 			continue
 		}
-		members[path] = nil // a local variable can have the name of a guest that the run does not have
-		if g := m.guests[spec.Name.Name]; g != nil {
+		members[path] = nil // a local variable can have the name of an imported namespace that the run does not have
+		if g := m.importedNamespaces[spec.Name.Name]; g != nil {
 			for _, objects := range g.declared {
 				members[path] = append(members[path], objects...)
 			}
