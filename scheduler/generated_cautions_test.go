@@ -69,7 +69,7 @@ func (w *cautionWatch) followFailure(h *history, t *Task) {
 	}
 	codes, _ := h.s.Cautions(t, h.s.Clock)
 	n := h.s.Namespace(t.Namespace)
-	isWatched := t.Kind != Drop && !t.Source().Tied() && !slices.Contains(codes, caution.Seen)
+	isWatched := t.Kind != Drop && !t.Source().Bound() && !slices.Contains(codes, caution.Seen)
 	f.hadObject = isWatched && n != nil && n.Exists() && n.Changed < h.s.Clock
 }
 

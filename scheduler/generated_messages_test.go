@@ -135,7 +135,7 @@ func isPlainMessage(t, sender *Task) bool {
 	if t == nil || t.Parent != sender.ID || t.Submitted != sender.Finished {
 		return false
 	}
-	timer, _, _ := t.Ties()
+	timer, _, _ := t.Bindings()
 	return t.Namespace != "" && t.Job == "" && timer == ""
 }
 

@@ -364,7 +364,7 @@ func (s *State) decideStore(x *loops.Step) {
 	list, b := s.steps.TakeEffects(x, s.blobs.Chunks), s.newBatch()
 	children := make([][]*record.Submit, len(list))
 	for i, e := range list {
-		submits, r := s.retention.TiedSubmits(e.Sender, e.Report, s.Level)
+		submits, r := s.retention.BoundSubmits(e.Sender, e.Report, s.Level)
 		if r.Code == record.OK {
 			children[i], r = b.admit(e.Sender, submits)
 		}

@@ -169,7 +169,7 @@ func (s *State) largeBacklogOfReport(t *record.Task, children []*record.Submit, 
 			hasSuccessor = true
 		case isLarge:
 			large = append(large, id)
-		case c.Tie != nil && !isRepair && s.spareIn(failures) == 0:
+		case c.Binding != nil && !isRepair && s.spareIn(failures) == 0:
 			large = append(large, failures)
 		}
 	}

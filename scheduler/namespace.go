@@ -112,7 +112,7 @@ func (s *State) ChangedItems(ns string, limit int) []namespaces.VersionItems {
 // the first ones. It names a request only if isVisible accepts its reply.
 func (s *State) OpenRequests(namespace string, isVisible func(reply *record.Task) bool) (count int, titles []string) {
 	var first []string
-	s.rec.Scan(record.TieKey(namespace, record.ReplyName("")), "", func(_ string, b []byte) bool {
+	s.rec.Scan(record.BindingKey(namespace, record.ReplyName("")), "", func(_ string, b []byte) bool {
 		count++
 		if count <= kinds.NamedTimers {
 			first = append(first, string(b[1:]))
@@ -121,7 +121,7 @@ func (s *State) OpenRequests(namespace string, isVisible func(reply *record.Task
 	})
 	for _, id := range first {
 		if reply := s.Task(id); reply != nil && isVisible(reply) {
-			titles = append(titles, kinds.RequestTitle(reply.Tie().Request, reply.Method()))
+			titles = append(titles, kinds.RequestTitle(reply.Binding().Request, reply.Method()))
 		}
 	}
 	return count, titles
@@ -129,7 +129,7 @@ func (s *State) OpenRequests(namespace string, isVisible func(reply *record.Task
 
 // requestList describes the open requests of a namespace for the remark of a task, or returns "".
 func (s *State) requestList(t *record.Task, namespace string) string {
-	if s.Level < since.ReportedRequests || s.retention.Ties().Count(namespace) == 0 {
+	if s.Level < since.ReportedRequests || s.retention.Bindings().Count(namespace) == 0 {
 		return ""
 	}
 	return kinds.RequestList(s.OpenRequests(namespace, func(reply *record.Task) bool { return s.access.Reaches(t, reply, s.moment()) }))
@@ -179,7 +179,7 @@ func (s *State) remarkOnUndoneReplies(t *record.Task) {
 		case maker == nil || !s.access.Reaches(t, maker, s.moment()):
 			inDoubt = true
 		case maker.Source() == source.Reply:
-			t.AddRemark("the restore undoes the reply to request %s, which does not come again", kinds.RequestTitle(maker.Tie().Request, maker.Method()))
+			t.AddRemark("the restore undoes the reply to request %s, which does not come again", kinds.RequestTitle(maker.Binding().Request, maker.Method()))
 		}
 	}
 	if inDoubt && s.DeploymentOf(t.Namespace) != nil {

@@ -201,7 +201,7 @@ func (s *bank) timerFacts() (list []string) {
 		s.t.Error(err)
 	}
 	for _, t := range s.state.Timers("acct-1") {
-		list = append(list, fmt.Sprint(t.ID, " ", t.NotBefore, t.Source(), t.IsOwnMessage(), t.By, s.state.retention.Ties().Holds(t)))
+		list = append(list, fmt.Sprint(t.ID, " ", t.NotBefore, t.Source(), t.IsOwnMessage(), t.By, s.state.retention.Bindings().Holds(t)))
 	}
 	slices.Sort(list)
 	return list

@@ -33,7 +33,7 @@ func (s *State) WaitsFor(t *record.Task) string {
 	case t.IsDeferredTask():
 		return s.deferredTasks.DescribeDeferredTask(t, &s.steps)
 	case t.Awaiting && t.Source() == source.Reply:
-		return "the answer to its request, task " + t.Tie().Request
+		return "the answer to its request, task " + t.Binding().Request
 	case t.Awaiting && s.Pipelines.StageOf(t) != nil:
 		return s.Pipelines.DescribeWait(t)
 	case t.Awaiting:

@@ -171,7 +171,7 @@ func (s *State) endAttempt(t *record.Task, c *record.Complete, children []*recor
 
 // createSubtasks creates the checked subtasks of a successful report, with its timers and replies.
 func (s *State) createSubtasks(t *record.Task, c *record.Complete, children []*record.Submit) {
-	replaced := s.retention.RecordTies(t, c)
+	replaced := s.retention.RecordBindings(t, c)
 	t.SentNothing = true
 	for _, child := range t.HurrySubtasks(children, s.memoryIsFull()) { // before the task, and perhaps its job, becomes final
 		s.retention.FreeIDOfSubtask(child, s.moment())
@@ -391,7 +391,7 @@ func (s *State) outputsAllowed(t *record.Task, c *record.Complete, succeeds bool
 	if r.Code != record.OK || !succeeds {
 		return nil, r
 	}
-	submits, r := s.retention.TiedSubmits(t, c, s.Level)
+	submits, r := s.retention.BoundSubmits(t, c, s.Level)
 	if r.Code != record.OK {
 		return nil, r
 	}

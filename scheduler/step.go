@@ -169,7 +169,7 @@ func (s *State) leaveStep(t *record.Task) {
 // storeFinished keeps a task that has just become final. The messages of a loop would displace all
 // other tasks, so they stay only while another task needs their result.
 func (s *State) storeFinished(t *record.Task) {
-	isSpent := t.IsSpentMessage() && s.dependencies.Count[t.ID] == 0 && t.Options.Tie == nil
+	isSpent := t.IsSpentMessage() && s.dependencies.Count[t.ID] == 0 && t.Options.Binding == nil
 	if t.State == record.Succeeded {
 		record.SequelList{Rec: s.rec}.NoteSuccess(t, s.Level)
 	}

@@ -71,7 +71,7 @@ func TestLoopContinuesWithoutTheReplyOfARemovedObject(t *testing.T) {
 		ask(&c, part+"/1", "acct-1", "acct-2")
 		c.Submits = append(c.Submits, methodCall(part+"/2", "acct-3", "A.Tick", ""))
 		s.report(part, c)
-		reply := s.state.Task(part + "/1").Tie().Reply
+		reply := s.state.Task(part + "/1").Binding().Reply
 		s.report(part+"/1", record.Complete{Status: record.Success})
 		s.want(record.OK, "", &record.Submit{ID: "drop", Namespace: "acct-1", Kind: record.Drop})
 		s.report(part+"/2", record.Complete{Status: record.Success})

@@ -347,7 +347,7 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*rec
 // removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages that the namespace has sent to
 // itself. The other tasks continue in an empty namespace, as after a task of the kind Drop.
 func (s *State) removeOwnNamespace(t *record.Task) {
-	s.retention.Ties().Clear(t.Namespace) // their live tasks are among its own messages
+	s.retention.Bindings().Clear(t.Namespace) // their live tasks are among its own messages
 	n := s.namespaces.Get(t.Namespace)
 	if n == nil { // it has never had an item, and no task waits there
 		return
@@ -382,7 +382,7 @@ func (s *State) OtherCode(t *record.Task) string {
 }
 
 // Owes reports whether a task is a cancelled reply for which its object still waits.
-func (s *State) Owes(t *record.Task) bool { return t.IsOwed() && s.retention.Ties().Holds(t) }
+func (s *State) Owes(t *record.Task) bool { return t.IsOwed() && s.retention.Bindings().Holds(t) }
 
 // cancelReplaced cancels the timers that a running method has replaced. No worker has them, see canFollow.
 func (s *State) cancelReplaced(by *record.Task, replaced []string) {
@@ -408,14 +408,14 @@ func (s *State) cancelReplaced(by *record.Task, replaced []string) {
 
 // markReplied decides whether the end of a request is the outcome for its reply.
 func (s *State) markReplied(t *record.Task) {
-	if !s.retention.Ties().AwaitsReply(t) || t.NeedsRepair() {
+	if !s.retention.Bindings().AwaitsReply(t) || t.NeedsRepair() {
 		return
 	}
-	reply := s.Task(t.Tie().Reply) // nil if the request expires in the report that creates both
+	reply := s.Task(t.Binding().Reply) // nil if the request expires in the report that creates both
 	if reply != nil && reply.State.Final() {
 		return
 	}
-	t.Options.Tie.Replied = true
+	t.Options.Binding.Replied = true
 	// Only now does the reply become a message of a step. That step would otherwise wait for a delay, or for a repair.
 	if reply != nil && reply.Origin() == "" {
 		reply.Options.Origin = t.Origin()
@@ -435,5 +435,5 @@ func (s *State) cancelFinished(id string) record.Result {
 }
 
 func neededByReply(t *record.Task) record.Result {
-	return record.Refuse(record.Conflict, "the reply %s still needs the outcome of task %s: let that reply run, or cancel and remove it", t.Tie().Reply, t.ID)
+	return record.Refuse(record.Conflict, "the reply %s still needs the outcome of task %s: let that reply run, or cancel and remove it", t.Binding().Reply, t.ID)
 }

@@ -70,7 +70,7 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 		Retries: c.Retries, Priority: c.Priority, By: by, Attempt: c.Attempts}
 	if !c.Options.None() {
 		t.Options = c.Options.Clone()
-		t.Options.Tie = c.Tie
+		t.Options.Binding = c.Binding
 	}
 	if c.Delay > 0 {
 		t.NotBefore = s.Clock + c.Delay
@@ -302,7 +302,7 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 	}
 	t.RecallCauses() // the clients that wait for the task read it without the lock
 	s.markReplied(t)
-	s.retention.Ties().MarkEnded(t)
+	s.retention.Bindings().MarkEnded(t)
 	s.steps.FollowEnd(t, s.Clock)
 	s.leaveStep(t)
 	s.memory.Count(t)

@@ -56,8 +56,8 @@ func (s *State) selectionAllowsRetry(t *record.Task) record.Result {
 	switch {
 	case t.AnswerIsFinal():
 		final := record.Refuse(record.Conflict, "the answer to the caller of task %[1]s is final"+byID, t.ID)
-		return record.FirstRefusal(s.retention.TieAllowsRetry(t), final)
-	case !t.Source().Tied() && s.namespaces.OutlastsObject(t): // TieAllowsRetry refuses a tied task, even by its ID
+		return record.FirstRefusal(s.retention.BindingAllowsRetry(t), final)
+	case !t.Source().Bound() && s.namespaces.OutlastsObject(t): // BindingAllowsRetry refuses a bound task, even by its ID
 		return record.Refuse(record.Conflict, "namespace %[2]s was removed after it had sent task %[1]s to itself"+byID, t.ID, t.Namespace)
 	}
 	return record.Result{Code: record.OK}
@@ -103,7 +103,7 @@ func (s *State) retryAllowed(t *record.Task) record.Result {
 	if r := s.steps.AllowsRetry(t); r.Code != record.OK {
 		return r
 	}
-	if r := record.FirstRefusal(s.retention.TieAllowsRetry(t), s.roomFor(t.Namespace)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.retention.BindingAllowsRetry(t), s.roomFor(t.Namespace)); r.Code != record.OK {
 		return r
 	}
 	if t.Options != nil {

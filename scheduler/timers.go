@@ -86,13 +86,13 @@ func (b *batch) removalAllowed(c *record.Submit, by string) record.Result {
 // endOwnWork ends the messages that a namespace has sent to itself, because another task removes the namespace.
 func (s *State) endOwnWork(namespace string, remover *record.Task) {
 	s.remarkOnEndedRequests(remover, namespace)
-	hadTies := s.retention.Ties().Clear(namespace)
+	hadBindings := s.retention.Bindings().Clear(namespace)
 	removal := active.PendingEvent{Name: namespace, Remover: remover.ID, State: active.OnlyOwn}
 	if s.Level < since.EndedTimers {
-		if !hadTies {
+		if !hadBindings {
 			return
 		}
-		removal.State = active.OnlyTied
+		removal.State = active.OnlyBound
 	}
 	s.cancelCalls(removal, removal.TasksIn(s.messages, s.otherTimers))
 }
@@ -113,7 +113,7 @@ func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
 		t.AddRemark("the removal of %s has cancelled %s", n.Name, s.access.TimerList(t, timers, s.moment()))
 	}
 	s.remarkOnEndedRequests(t, n.Name)
-	s.retention.Ties().Clear(n.Name)                                                                  // their live tasks are among its own messages
+	s.retention.Bindings().Clear(n.Name)                                                              // their live tasks are among its own messages
 	s.cancelCalls(active.PendingEvent{Name: n.Name, Remover: t.ID, State: active.WithTimers}, ending) // the Drop is first in the line, so none of them starts
 	s.clearNamespace(n, t)
 	return record.Result{Code: record.OK}
@@ -155,7 +155,7 @@ func (b *batch) importWithTimers(c *record.Submit, replaced *record.Task, by str
 			s.discardFailed(old)
 		}
 		if x.Name != "" {
-			s.retention.Ties().Set(c.Namespace, x.Name, x.Task.ID)
+			s.retention.Bindings().Set(c.Namespace, x.Name, x.Task.ID)
 		}
 		s.access.RecordStarter(s.createTask(x.Task, x.ParentIn(t), x.By), s.Level)
 	}
@@ -214,7 +214,7 @@ func (b *batch) admitTimer(x *record.RestoredTimer, c *record.Submit, newID, by 
 	}
 	t.Delay = 1 // so that it is a timer even if it is due
 	if x.Name != "" {
-		t.Tie = &record.Tie{Timer: x.Name}
+		t.Binding = &record.Binding{Timer: x.Name}
 	}
 	x.Task = s.withProgram(&t, nil)
 	x.By = s.access.OwnerOfRestored(x.By, by, s.moment())

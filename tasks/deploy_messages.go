@@ -11,7 +11,7 @@ import (
 // deployment gets the need for workers that know them.
 func checkMessages(ctx context.Context, p *Program, deployed *api.Submit) (warnings []string, err error) {
 	found, err := p.cargo().CheckMessages(ctx)
-	if err != nil || !found.HasTies {
+	if err != nil || !found.HasBindings {
 		return found.Warnings, err
 	}
 	deployed.Needs = kinds.WithLevel(deployed.Needs, kinds.RepliesLevel)

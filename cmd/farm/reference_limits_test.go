@@ -174,7 +174,7 @@ var limitTables = []struct {
 	{"Methods and deployments", []limit{
 		{"arguments of one call of a method", "internal/program/protocol.MaxArguments", "bytes"},
 		{"arguments of all messages that it sends", "internal/worker/internal/program.maxMessageBytes", "bytes"},
-		{"named timers and expected replies of one namespace", "scheduler/internal/retention.maxTies", "number"},
+		{"named timers and expected replies of one namespace", "scheduler/internal/retention.maxBindings", "number"},
 		{"arguments of a read", "internal/work/kinds.MaxReadArguments", "bytes"},
 		{"result of a read", "internal/work/kinds.MaxReadResult", "bytes"},
 		{"unanswered reads of a farm; one token gets half, and less busy objects a reserve of 50%", "replica/internal/reads.maxReads", "number"},

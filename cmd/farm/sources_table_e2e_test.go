@@ -271,7 +271,7 @@ func (w sourceWalk) checkTies() {
 			continue
 		}
 		w.must(w.client.Namespace(c.name).Drop(w.Context()))
-		w.equal(id+" can be retried without its object", w.user.retry(id), !c.source.Tied())
+		w.equal(id+" can be retried without its object", w.user.retry(id), !c.source.Bound())
 	}
 }
 

@@ -229,7 +229,7 @@ func showOptions(v *api.Task, t *record.Task) {
 	v.Files = transfer.EncodeManifest(t.OutputFiles())
 	v.ReusedFrom = t.ReusedFrom()
 	v.Method, v.DeploymentVersion = t.Method(), t.RanVersion()
-	v.Timer, v.RepliesTo, v.Reply = t.Ties()
+	v.Timer, v.RepliesTo, v.Reply = t.Bindings()
 	v.DuplicateSubtasks = t.DuplicateSubtasks()
 	if o.Sharing != nil {
 		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked

@@ -98,7 +98,7 @@ const (
 	cmdDrops           = 170 // Write.Drop of each write, at the end of an Access
 	cmdSetMemory       = 171
 
-	cmdTies = 187 // timers and replies, then a Complete of the type 174 or of those that can follow it
+	cmdBindings = 187 // timers and replies, then a Complete of the type 174 or of those that can follow it
 
 	cmdDeploy           = 172
 	cmdRemoveDeployment = 173
@@ -147,9 +147,9 @@ type Submit struct {
 	// Naming needs the level NamespaceReceipts, unless it is zero.
 	Naming Naming
 
-	Tie       *Tie   // not encoded, see TiedSubmits
-	Scheduled bool   // not encoded: a schedule submits the task
-	Attempts  uint32 // not encoded: attempts of the failed part that the task replaces
+	Binding   *Binding // not encoded, see BoundSubmits
+	Scheduled bool     // not encoded: a schedule submits the task
+	Attempts  uint32   // not encoded: attempts of the failed part that the task replaces
 }
 
 // Cancel stops a task. A queued task is cancelled at once, a running task when its worker has
@@ -442,7 +442,7 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
-	b = c.appendTies(b)
+	b = c.appendBindings(b)
 	if c.Removes {
 		b = append(b, cmdRemoving)
 	}
@@ -599,8 +599,8 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, CmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
-	if t == cmdTies {
-		return readTiedComplete(r)
+	if t == cmdBindings {
+		return readBoundComplete(r)
 	}
 	removes := t == cmdRemoving
 	if removes {
@@ -691,7 +691,7 @@ func DecodeCommandOfType(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case CmdComplete, cmdCompleteIn, cmdCompleteTo, CmdCompleteSubmits, CmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded, cmdNamedFiles, cmdUntil, cmdRemoving, cmdTies:
+	case CmdComplete, cmdCompleteIn, cmdCompleteTo, CmdCompleteSubmits, CmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded, cmdNamedFiles, cmdUntil, cmdRemoving, cmdBindings:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err

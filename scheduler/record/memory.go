@@ -101,7 +101,7 @@ func (o *TaskOptions) Footprint() int {
 	if o.Requires != nil {
 		n += partMemory
 	}
-	if x := o.Tie; x != nil {
+	if x := o.Binding; x != nil {
 		n += partMemory + TextMemory(x.Timer, x.Request, x.Reply, x.Sender)
 	}
 	if o.Step != nil { // the other figures leave room for o.sending, and a superstep that has fitted must still fit

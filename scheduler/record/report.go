@@ -99,7 +99,7 @@ func (t *Task) CallerIs(trait callerTraits) bool {
 // AnswerIsFinal reports whether no selection of tasks may repeat a failed or cancelled task. The cause makes no
 // difference: after a panic or a timeout, too, the caller has been told that the call had no effect.
 func (t *Task) AnswerIsFinal() bool {
-	return t.CallerIs(CallerOnlyCalls) || t.Tie().Replied || t.Tie().Ended
+	return t.CallerIs(CallerOnlyCalls) || t.Binding().Replied || t.Binding().Ended
 }
 
 // isAwaited reports whether a client or a reply waits for the outcome of the task, or has got it.
@@ -108,7 +108,7 @@ func (t *Task) isAwaited() bool {
 	case source.Call:
 		return !t.CallerIs(CallerDetached)
 	case source.Request:
-		return t.State == Failed && t.Tie().Replied
+		return t.State == Failed && t.Binding().Replied
 	}
 	return t.Facts.Awaited
 }

@@ -128,7 +128,7 @@ func (t *Task) IsDropped() bool { return t.State == Cancelled && t.IsVoid() }
 func (t *Task) hasFailedInStep() bool {
 	hasFailed := t.State == Failed || t.State == Cancelled
 	countsInStep := t.Link() != nil && !t.Link().Void
-	return hasFailed && countsInStep && !t.Tie().Replied
+	return hasFailed && countsInStep && !t.Binding().Replied
 }
 
 // StallsLoop reports whether a loop waits for the repair of a finished task. Such a task stays.

@@ -164,7 +164,7 @@ func (t *Task) Origin() string {
 // SetOrigin gives a new subtask the origin of its parent. A task that has neither a parent nor a
 // job becomes the origin itself, if it or the subtask has a namespace.
 func (t *Task) SetOrigin(c *Submit, parent *Task, at Moment) {
-	if t.Source().Tied() { // a reply gets its origin in markReplied
+	if t.Source().Bound() { // a reply gets its origin in markReplied
 		return
 	}
 	origin := parent.Origin()
@@ -181,7 +181,7 @@ func (t *Task) SetOrigin(c *Submit, parent *Task, at Moment) {
 // not count if its reply gets that outcome, because the sender then handles it.
 func (t *Task) IsFailedMessage() bool {
 	hasFailed := t.State == Failed || t.State == Cancelled
-	return t.Origin() != "" && hasFailed && !t.Tie().Replied
+	return t.Origin() != "" && hasFailed && !t.Binding().Replied
 }
 
 func FailuresFrom(origin string) string  { return "go/" + origin + " " }

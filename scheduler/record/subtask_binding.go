@@ -12,8 +12,9 @@ type TimerChange struct {
 	Task string // ID of a submission of the same report; empty: cancel the timer
 }
 
-// Tie has the part of a message in a timer or in a request. Only one of timer, request and reply is set.
-type Tie struct {
+// Binding has the part of a message in a timer or in a request. Only one of timer, request and
+// reply is set.
+type Binding struct {
 	Timer   string // of a named timer: its name
 	Request string // of a reply: the ID of its request
 	Reply   string // of a request: the ID of its reply
@@ -23,7 +24,7 @@ type Tie struct {
 	lent    uint32 // of a request: the number of its Retries that come from a step, see RetriesAfter
 }
 
-func (x *Tie) append(b []byte) []byte {
+func (x *Binding) append(b []byte) []byte {
 	for _, text := range []string{x.Timer, x.Request, x.Reply, x.Sender} {
 		b = wire.AppendString(b, text)
 	}
@@ -34,67 +35,68 @@ func (x *Tie) append(b []byte) []byte {
 	return b
 }
 
-func readTie(r *wire.Reader) *Tie {
-	x := &Tie{Timer: r.String(), Request: r.String(), Reply: r.String(), Sender: r.String(), Replied: r.Bool(), Ended: r.Bool()}
+func readBinding(r *wire.Reader) *Binding {
+	x := &Binding{Timer: r.String(), Request: r.String(), Reply: r.String(), Sender: r.String(), Replied: r.Bool(), Ended: r.Bool()}
 	if len(r.Rest()) > 0 {
 		x.lent = uint32(r.Uint())
 	}
 	return x
 }
 
-var noTie Tie // never changed
+var noBinding Binding // never changed
 
-// Tie returns noTie for a task that is no named timer, request or reply.
-func (t *Task) Tie() *Tie {
-	if t.Options == nil || t.Options.Tie == nil {
-		return &noTie
+// Binding returns noBinding for a task that is no named timer, request or reply.
+func (t *Task) Binding() *Binding {
+	if t.Options == nil || t.Options.Binding == nil {
+		return &noBinding
 	}
-	return t.Options.Tie
+	return t.Options.Binding
 }
 
-// Ties returns the name of a named timer, the request of a reply, and the reply of a request. At most one is not empty.
-func (t *Task) Ties() (timer, request, reply string) {
-	x := t.Tie()
+// Bindings returns the name of a named timer, the request of a reply, and the reply of a request.
+// At most one is not empty.
+func (t *Task) Bindings() (timer, request, reply string) {
+	x := t.Binding()
 	return x.Timer, x.Request, x.Reply
 }
 
-// TieName returns the name in the record of a tied task.
-func (t *Task) TieName() string {
+// BindingName returns the name in the record of a bound task.
+func (t *Task) BindingName() string {
 	if t.Source() == source.Reply {
 		return ReplyName(t.ID)
 	}
-	return t.Tie().Timer
+	return t.Binding().Timer
 }
 
 func ReplyName(id string) string { return "/" + id }
 
-func TieKey(namespace, name string) string { return "ot/" + namespace + " " + name }
+func BindingKey(namespace, name string) string { return "ot/" + namespace + " " + name }
 
 // IsOwed reports whether a task is cancelled, and of a source for which its object keeps waiting.
 func (t *Task) IsOwed() bool { return t.State == Cancelled && t.Source().Owed() }
 
-func (c *Complete) HasTies() bool { return len(c.Timers)+len(c.Replies) > 0 }
+func (c *Complete) HasBindings() bool { return len(c.Timers)+len(c.Replies) > 0 }
 
-func (c *Complete) appendTies(b []byte) []byte {
-	if !c.HasTies() {
+func (c *Complete) appendBindings(b []byte) []byte {
+	if !c.HasBindings() {
 		return b
 	}
-	b = wire.AppendUint(append(b, cmdTies), uint64(len(c.Timers)))
+	b = wire.AppendUint(append(b, cmdBindings), uint64(len(c.Timers)))
 	for _, x := range c.Timers {
 		b = wire.AppendString(wire.AppendString(b, x.Name), x.Task)
 	}
 	return AppendStrings(b, c.Replies)
 }
 
-// readTiedComplete reads a Complete after the type byte cmdTies.
-func readTiedComplete(r *wire.Reader) (*Complete, error) {
+// readBoundComplete reads a Complete after the type byte cmdBindings.
+func readBoundComplete(r *wire.Reader) (*Complete, error) {
 	var timers []TimerChange
 	for range r.Count() {
 		timers = append(timers, TimerChange{Name: r.String(), Task: r.String()})
 	}
 	replies := ReadStrings(r)
 	next := r.Byte()
-	if next == cmdTies || len(timers)+len(replies) == 0 {
+	if next == cmdBindings || len(timers)+len(replies) == 0 {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := readComplete(next, r)
@@ -118,7 +120,7 @@ func (t *Task) BorrowRetries(retries uint32, level uint64) {
 		return
 	}
 	if level >= since.SingleAnswers && t.Source() == source.Request {
-		t.Options.Tie.lent += retries - t.Retries
+		t.Options.Binding.lent += retries - t.Retries
 	}
 	t.Retries = retries
 }
@@ -132,7 +134,7 @@ func (t *Task) BorrowRetries(retries uint32, level uint64) {
 // no record tells them apart.
 func (t *Task) RetriesAfter(kind source.Failure) uint32 {
 	if kind == source.Returned {
-		return t.Retries - t.Tie().lent
+		return t.Retries - t.Binding().lent
 	}
 	return t.Retries
 }

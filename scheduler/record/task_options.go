@@ -78,7 +78,7 @@ const (
 	optStartsLate  = 197
 	optOrigin      = 198
 	optExpired     = 199
-	optTie         = 200
+	optBinding     = 200
 	optStep        = 205
 	optUnordered   = 206
 	optSending     = 207
@@ -409,7 +409,7 @@ type RunState struct {
 	setbacks       *Setbacks    // nil unless attempts of the live task have failed
 	Resumable      *Resumable   // see scheduler/worker_loss.go
 	Race           *Race        // see scheduler/speculation.go
-	Tie            *Tie         // see retention/subtask_binding.go
+	Binding        *Binding     // see retention/subtask_binding.go
 	Step           *StepLink    // see scheduler/step.go
 	Place          *KeptPlace   // see job_batch.go
 	Sending        *Sending     // see subtask.go
@@ -481,8 +481,8 @@ func (o *RunState) writeOfMessage(w *optionWriter) {
 	if o.ExpiredMessage {
 		w.put(optExpired, nil)
 	}
-	if o.Tie != nil {
-		w.put(optTie, o.Tie.append(w.scratch[:0]))
+	if o.Binding != nil {
+		w.put(optBinding, o.Binding.append(w.scratch[:0]))
 	}
 	if o.Step != nil {
 		w.put(optStep, o.Step.append(w.scratch[:0]))
@@ -562,8 +562,8 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 		o.setStageFacts(readStageFacts(r))
 	case optNamesake:
 		o.namesake = true
-	case optTie:
-		o.Tie = readTie(r)
+	case optBinding:
+		o.Binding = readBinding(r)
 	case optRanVersion:
 		o.ranVersion = r.Uint()
 	case optSentFrom:

@@ -114,7 +114,7 @@ func (t *Task) RecordSource(c *Submit, parent *Task, at Moment) {
 
 // classify returns the source of a task, given the two facts that its fields do not keep.
 func (t *Task) classify(scheduled, startsLate bool) source.Source {
-	switch x := t.Tie(); {
+	switch x := t.Binding(); {
 	case t.Job != "":
 		return source.Job
 	case x.Timer != "":
@@ -182,7 +182,7 @@ func (t *Task) MayBeSeen() bool {
 	if t.State == Cancelled {
 		kind = source.Other
 	}
-	isAnswered := t.CallerIs(CallerOnlyCalls) || t.Tie().Replied
+	isAnswered := t.CallerIs(CallerOnlyCalls) || t.Binding().Replied
 	if isAnswered || t.hearingOf(kind) != source.Unheard {
 		return true
 	}
@@ -370,7 +370,7 @@ func (l SequelList) Watch(t *Task, n *Namespace) {
 	// Two kinds of tasks do not watch for the removal of their namespace. Answers and replaced timers are
 	// frequent, and have another caution that lasts. A message to an object that does not exist yet needs
 	// its caution only until that object exists.
-	hasLastingCaution := t.MayBeSeen() || t.Source().Tied()
+	hasLastingCaution := t.MayBeSeen() || t.Source().Bound()
 	if n.Exists() && t.Kind != Drop && !hasLastingCaution {
 		x.Watched |= NamespaceRemoval
 	}

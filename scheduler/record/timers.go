@@ -78,7 +78,7 @@ func (t *Task) ForRestore(shift int64) (RestoredTimer, bool) {
 		o.After, o.AfterWhen = nil, 0
 	}
 	c := &Submit{ID: t.ID, Namespace: t.Namespace, Kind: Run, Body: t.ReadBody(), Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Options: o}
-	return RestoredTimer{Task: c, Name: t.Tie().Timer, Subtask: t.Parent != "", Own: t.IsOwnMessage(), By: t.By}, true
+	return RestoredTimer{Task: c, Name: t.Binding().Timer, Subtask: t.Parent != "", Own: t.IsOwnMessage(), By: t.By}, true
 }
 
 func appendRestoredTimers(b []byte, list []RestoredTimer) []byte {

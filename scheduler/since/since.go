@@ -288,8 +288,9 @@ const (
 	TracedCalls = 8
 	// ReportedTimers is the level from which removals, restores and forks name timers, and a removal can cancel them. See scheduler/timers.go.
 	ReportedTimers = 8
-	// TiedMessages is the level from which methods have named timers and replies. See retention/subtask_binding.go.
-	TiedMessages = 8
+	// BoundMessages is the level from which methods have named timers and replies. See
+	// retention/subtask_binding.go.
+	BoundMessages = 8
 	// GuardedRestores is the level from which a Restore can state the version that it replaces. See namespaces/history.go.
 	GuardedRestores = 8
 

@@ -19,8 +19,8 @@ type Messages struct {
 	// Warnings name the messages that give their method as text, and do not fit the package's method of that name. They are
 	// no errors, because the text can mean a method of another program.
 	Warnings []string
-	// HasTies reports whether the package uses replies or named timers.
-	HasTies bool
+	// HasBindings reports whether the package uses replies or named timers.
+	HasBindings bool
 }
 
 // CheckMessages compares the messages in the package with their methods. The error is a *CompileError if a message does not fit
@@ -80,9 +80,9 @@ func (c *messageChecker) visit(n ast.Node) {
 			c.checkResult(n)
 		case name == "Message.Reply" && len(n.Args) >= 1:
 			c.checkCall(n, n.Args[0], n.Args[1:], true)
-			c.HasTies = true
+			c.HasBindings = true
 		case name == "Message.Named", name == "CancelTimer":
-			c.HasTies = true
+			c.HasBindings = true
 		}
 	}
 }

@@ -92,7 +92,7 @@ func TestMessagesAreChecked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !found.HasTies {
+	if !found.HasBindings {
 		t.Error("the check has missed the replies")
 	}
 	wantFindings(t, "warning", found.Warnings)

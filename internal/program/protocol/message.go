@@ -4,7 +4,7 @@ import "farm/internal/base/wire"
 
 // Envelope has the fields of a message that farm.Task lacks. They are part of the same JSON object.
 type Envelope struct {
-	// Timer is the name of a named timer. It needs Method.MayTie, like IsReply.
+	// Timer is the name of a named timer. It needs Method.MayBind, like IsReply.
 	Timer string `json:",omitempty"`
 	// IsReply makes the message the reply to the one after which it runs.
 	IsReply bool `json:",omitempty"`
@@ -19,23 +19,24 @@ type RequestEnd struct {
 	Unanswered bool
 }
 
-// tiesMark begins the fields of a method for requests and replies. An earlier program ignores them.
-const tiesMark = 8
+// bindingsMark begins the fields of a method for requests and replies. An earlier program ignores
+// them.
+const bindingsMark = 8
 
-func (m *Method) appendTies(b []byte) []byte {
-	if m == nil || !m.MayTie {
+func (m *Method) appendBindings(b []byte) []byte {
+	if m == nil || !m.MayBind {
 		return b
 	}
-	b = wire.AppendBool(append(b, tiesMark), m.IsRequest)
+	b = wire.AppendBool(append(b, bindingsMark), m.IsRequest)
 	b = wire.AppendString(wire.AppendString(b, m.RepliesTo.Request), m.RepliesTo.Error)
 	return wire.AppendBool(b, m.RepliesTo.Unanswered)
 }
 
-func (m *Method) readTies(in *wire.Reader) {
-	if m == nil || !skipMark(in, tiesMark) {
+func (m *Method) readBindings(in *wire.Reader) {
+	if m == nil || !skipMark(in, bindingsMark) {
 		return
 	}
-	m.MayTie, m.IsRequest = true, in.Bool()
+	m.MayBind, m.IsRequest = true, in.Bool()
 	m.RepliesTo = RequestEnd{Request: in.String(), Error: in.String(), Unanswered: in.Bool()}
 }
 

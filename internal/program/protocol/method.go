@@ -30,7 +30,7 @@ type Method struct {
 	// Unless it is 0, the worker sends the replies to FrameLoad unasked, after that to the first FrameBind.
 	Object    uint64
 	Forget    []uint64 // objects that the worker will not name again
-	MayRemove bool     // workers always set it, like MayRenumber and MayTie; stored executables ask for all three
+	MayRemove bool     // workers always set it, like MayRenumber and MayBind; stored executables ask for all three
 
 	MayRenumber bool // the process can number the objects of a field unlike a complete encoding
 
@@ -48,7 +48,7 @@ type Method struct {
 	Further []DirectMessage // they need Exact
 
 	// These fields are as in api.Assign too. The last two need the first.
-	MayTie    bool
+	MayBind   bool
 	IsRequest bool
 	RepliesTo RequestEnd
 }

@@ -75,7 +75,8 @@ const (
 	FramePhase = 15
 	// FrameRemove takes the place of all FrameStore if the method removes its namespace. There is no reply. It needs Method.MayRemove.
 	FrameRemove = 16
-	// FrameCancelTimer has the index 0 and the name of a timer; the reply is empty. It needs Method.MayTie.
+	// FrameCancelTimer has the index 0 and the name of a timer; the reply is empty. It needs
+	// Method.MayBind.
 	FrameCancelTimer = 17
 	// FrameVote stands for farm.VoteToStop; the reply is empty. It needs Request.Place.
 	FrameVote = 18
@@ -218,7 +219,7 @@ func (r *Request) AppendGathered(b []byte, g *frame.Gather) []byte {
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
 	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b, g)))
-	b = r.Method.appendTies(b)
+	b = r.Method.appendBindings(b)
 	if r.Place.Round > 0 {
 		b = r.Place.Append(append(b, placeMark))
 	}
@@ -289,7 +290,7 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.Method = readMethod(in)
 	r.readEncoded(in)
 	r.Method.readObject(in)
-	r.Method.readTies(in)
+	r.Method.readBindings(in)
 	if skipMark(in, placeMark) {
 		r.Place = round.Read(in)
 	}

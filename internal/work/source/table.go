@@ -30,7 +30,7 @@ type row struct {
 	name           string
 	awaited, alone hearings
 	keepsStart     bool
-	tied           bool
+	bound          bool
 	owed           bool
 }
 
@@ -49,9 +49,9 @@ var table = [...]row{
 	Subtask:    {name: "subtask", awaited: unheard, alone: unheard},
 	Message:    {name: "message", awaited: unheard, alone: unheard},
 	Timer:      {name: "timer", awaited: unheard, alone: unheard, keepsStart: true},
-	NamedTimer: {name: "timer", awaited: unheard, alone: unheard, keepsStart: true, tied: true},
+	NamedTimer: {name: "timer", awaited: unheard, alone: unheard, keepsStart: true, bound: true},
 	Request:    {name: "request", awaited: hearings{Answer, Answer}, alone: hearings{Unconfirmed, Unheard}, keepsStart: true},
-	Reply:      {name: "reply", awaited: unheard, alone: unheard, tied: true, owed: true},
+	Reply:      {name: "reply", awaited: unheard, alone: unheard, bound: true, owed: true},
 }
 
 // Hearing returns who knows of a failure. awaited means that somebody has waited for the task.
@@ -77,10 +77,11 @@ func (s Source) Answers() bool { return table[s].awaited.returned == Answer }
 // KeepsStart reports whether a retry waits for a start time that has not come yet. Other tasks run at once.
 func (s Source) KeepsStart() bool { return table[s].keepsStart }
 
-// Tied reports whether the task is a part of its object. The removal of the object ends it. Until the
-// object ends it, a failed task stays beyond its retention period, and afterwards nobody can retry it.
-func (s Source) Tied() bool { return table[s].tied }
+// Bound reports whether the task is a part of its object. The removal of the object ends it. Until
+// the object ends it, a failed task stays beyond its retention period, and afterwards nobody can
+// retry it.
+func (s Source) Bound() bool { return table[s].bound }
 
-// Owed reports whether the object of a Tied task waits for it even after an operator has cancelled it.
-// The cancelled task then stays, and is a problem, like a failed one.
+// Owed reports whether the object of a Bound task waits for it even after an operator has cancelled
+// it. The cancelled task then stays, and is a problem, like a failed one.
 func (s Source) Owed() bool { return table[s].owed }

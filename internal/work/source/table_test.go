@@ -21,7 +21,7 @@ func TestReferenceHasTheTable(t *testing.T) {
 			}
 			return fmt.Sprintf("%v / %v", returned, other)
 		}
-		rules := fmt.Sprintf("| %s | %s | %s | %s |", cell(true), cell(false), word[s.KeepsStart()], word[s.Tied()])
+		rules := fmt.Sprintf("| %s | %s | %s | %s |", cell(true), cell(false), word[s.KeepsStart()], word[s.Bound()])
 		if !regexp.MustCompile("(?m)^. `" + s.String() + "` .*" + regexp.QuoteMeta(rules)).Match(page) {
 			t.Errorf("no row of %v ends with %s", s, rules)
 		}

@@ -453,7 +453,7 @@ func (x *Session) completeCommand(c *api.Complete) (*record.Complete, error) {
 		}
 	}
 	cmd.Submits, cmd.Condition = submits, apiconv.Condition(c.Condition)
-	copyTies(cmd, c)
+	copyBindings(cmd, c)
 	if c.Unstarted > 0 {
 		cmd.Yield = &record.Yield{Unstarted: c.Unstarted}
 	}

@@ -23,7 +23,7 @@ func receiversOf(d *record.Deployment) (names []string) {
 
 // addMethod completes the assignment of a task that calls a method.
 func addMethod(s *scheduler.State, t *record.Task, a *api.Assign) {
-	addTies(s, t, a)
+	addBindings(s, t, a)
 	d := t.Deployment()
 	if d == nil {
 		a.OtherCode, a.HasNewCode = s.OtherCode(t), t.StartsInOrder() && a.Step.GetRound() <= 1

@@ -10,9 +10,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// addTies tells the worker of a method whether its task is a request or a reply.
-func addTies(s *scheduler.State, t *record.Task, a *api.Assign) {
-	_, request, reply := t.Ties()
+// addBindings tells the worker of a method whether its task is a request or a reply.
+func addBindings(s *scheduler.State, t *record.Task, a *api.Assign) {
+	_, request, reply := t.Bindings()
 	a.IsRequest = reply != ""
 	if request != "" {
 		a.RepliesTo = requestEnd(s, request)
@@ -34,8 +34,8 @@ func requestEnd(s *scheduler.State, id string) *api.RequestEnd {
 	}
 }
 
-// copyTies adds the named timers and the replies of a report to its command.
-func copyTies(to *record.Complete, from *api.Complete) {
+// copyBindings adds the named timers and the replies of a report to its command.
+func copyBindings(to *record.Complete, from *api.Complete) {
 	to.Replies = from.Replies
 	for _, x := range from.Timers {
 		to.Timers = append(to.Timers, record.TimerChange{Name: x.GetName(), Task: x.GetTask()})

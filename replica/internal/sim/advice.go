@@ -168,13 +168,13 @@ func (o *operator) checkWeeksLater() {
 	o.checkOwed(o.problems())
 	unheard := o.inState("unheard")
 	for _, k := range before {
-		isMessage := k.call != nil && k.call.sender != "" && !k.call.isTied()
+		isMessage := k.call != nil && k.call.sender != "" && !k.call.isBound()
 		if isMessage && o.state.Level == record.NewestLevel && !slices.Contains(unheard, k) {
 			o.w.fail("unseen", "weeks later the failed message %s is no problem any more", k.id)
 		}
 	}
 	for _, k := range o.calls {
-		if !k.call.isTied() || k.final != record.Failed {
+		if !k.call.isBound() || k.final != record.Failed {
 			continue
 		}
 		if isProblem := slices.Contains(unheard, k); isProblem != k.canStillRun() {

@@ -48,7 +48,7 @@ type expectedCall struct {
 	saysFinal bool // what farm has said at its end
 }
 
-func (x *expectedCall) isTied() bool { return x.name != "" || x.request != nil }
+func (x *expectedCall) isBound() bool { return x.name != "" || x.request != nil }
 
 // canStillRun reports whether a call is live, or could be after a retry. k can be nil.
 func (k *expectedTask) canStillRun() bool {
@@ -249,7 +249,7 @@ func (c *checker) callEnded(k *expectedTask, t *record.Task) {
 	heard, final := t.Heard()
 	call.saysFinal = final
 	isRight := heard == wantHeard && final == wantFinal
-	if !isRight && !call.isTied() { // a removal ends after its tied calls, so checkCancellations checks these
+	if !isRight && !call.isBound() { // a removal ends after its bound calls, so checkCancellations checks these
 		c.w.fail("answer", "call %s has heard=%t and final=%t, want %t and %t", k.id, heard, final, wantHeard, wantFinal)
 	}
 	callerHasError := k.hasCaller() && call.declined && !c.detached[k.id]
@@ -274,14 +274,14 @@ func (c *checker) followObjectChange(by *expectedTask, t *record.Task) {
 	endsOwn := closes || (removes && c.state.Level >= since.RestoredTimers)
 	var left []string
 	for _, k := range c.calls {
-		isTied, isOwn := k.call.isTied(), k.call.sender == k.namespace
+		isBound, isOwn := k.call.isBound(), k.call.sender == k.namespace
 		if removes && isOwn && k.namespace == by.namespace {
 			k.call.orphaned = true
 		}
 		switch {
 		case k.namespace != by.namespace:
-		case removes && isTied, endsOwn && isOwn, endsTimers && k.call.isTimer:
-			k.call.unwanted, k.call.mustEnd = isTied, "task "+by.id+" has removed its object"
+		case removes && isBound, endsOwn && isOwn, endsTimers && k.call.isTimer:
+			k.call.unwanted, k.call.mustEnd = isBound, "task "+by.id+" has removed its object"
 		case k.final == 0 && k.due > c.clock && k.highest == 0 && k.call.mustEnd == "":
 			left = append(left, k.id)
 		}

@@ -56,7 +56,7 @@ func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
 	if k.call == nil || k.call.sender == "" || k.step != nil {
 		return false
 	}
-	standsAlone := !k.call.isTied() && k.call.reply == nil && len(k.after) == 0
+	standsAlone := !k.call.isBound() && k.call.reply == nil && len(k.after) == 0
 	return standsAlone && !k.call.orphaned && o.isServed(k)
 }
 

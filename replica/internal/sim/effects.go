@@ -131,13 +131,13 @@ func (x *execution) addEffect(r *api.Complete) (sent string) {
 		return x.sendInLoop(r, namespace, work{op: opEffect, n: w.lastEffect})
 	}
 	delay := int64(chosenBy(fmt.Sprint(luck), time.Microsecond, w.plan.Task, 20*w.plan.Task))
-	own, mayTie := place.Group[place.Position], place.Position > 0
+	own, mayBind := place.Group[place.Position], place.Position > 0
 	switch kind := luck >> 16 % 5; {
-	case kind == 0 && mayTie:
+	case kind == 0 && mayBind:
 		timer := send(own)
 		timer.Delay = delay
 		r.Timers = append(r.Timers, &api.TimerChange{Name: fmt.Sprint("timer", w.lastEffect), Task: timer.Id})
-	case kind == 1 && mayTie:
+	case kind == 1 && mayBind:
 		request, reply := send(effectReceiver), send(own)
 		reply.After, reply.AfterWhen = []string{request.Id}, "finished"
 		r.Replies = append(r.Replies, reply.Id)

@@ -186,7 +186,7 @@ func (o *operator) endDrains(advice) {
 func (o *operator) cancelStuck(a advice) {
 	queue, reason, _ := strings.Cut(a.subject, ": ")
 	for _, k := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: queue}, Waiting: reason}) {
-		isNeededByObject := k.isObjectsTimer() || (k.call != nil && k.call.isTied())
+		isNeededByObject := k.isObjectsTimer() || (k.call != nil && k.call.isBound())
 		if !isNeededByObject {
 			o.cancel(advice{task: k.id})
 		}

@@ -86,7 +86,7 @@ func (l *LiveList) CallsIn(pattern string) []*record.Task {
 // The states in the pending event of a Drop.
 const (
 	WithTimers = 1 // it cancels all timers
-	OnlyTied   = 8 // it cancels the named timers and the replies; only below the level EndedTimers
+	OnlyBound  = 8 // it cancels the named timers and the replies; only below the level EndedTimers
 	OnlyOwn    = 9 // it cancels the messages of the namespace to itself, except for those that a loop runs or ends
 )
 
@@ -101,11 +101,11 @@ func (n *PendingEvent) Cancels(t *record.Task) bool {
 		return false
 	case n.State == WithTimers:
 		return t.EndsWithTimers()
-	case n.State == OnlyTied:
-		return t.Source().Tied()
+	case n.State == OnlyBound:
+		return t.Source().Bound()
 	case n.State == OnlyOwn:
 		isRemover := t.ID == n.Remover // a transaction has not ended when it removes a namespace
-		belongsToLoop := t.Link() != nil && t.Link().InLoop && !t.Source().Tied()
+		belongsToLoop := t.Link() != nil && t.Link().InLoop && !t.Source().Bound()
 		return t.IsOwnMessage() && !isRemover && !belongsToLoop
 	}
 	return t.IsOwnMessage()

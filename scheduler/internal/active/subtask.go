@@ -133,13 +133,13 @@ func (l TaskTable) OwnRemovalAllowed(c *record.Complete, n *record.Namespace, le
 
 // HasOutcomeFor reports whether the request of a reply can never run again.
 func (l TaskTable) HasOutcomeFor(reply *record.Task) bool {
-	request := l.Find(reply.Tie().Request)
-	return request == nil || request.State == record.Succeeded || request.Tie().Replied
+	request := l.Find(reply.Binding().Request)
+	return request == nil || request.State == record.Succeeded || request.Binding().Replied
 }
 
 // WaitAgain undoes Dependencies.Take for a reply.
 func (d *Dependencies) WaitAgain(reply *record.Task) {
-	id := reply.Tie().Request
+	id := reply.Binding().Request
 	i, _ := slices.BinarySearchFunc(d.Waiting[id], reply, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
 	d.Waiting[id] = slices.Insert(d.Waiting[id], i, reply)
 }

@@ -765,7 +765,7 @@ func (d *WorkingCopyHolders) CountReturnedFastPathMembers(w *record.Worker) {
 func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
 	r := record.Route{From: parent.Namespace, To: t.Namespace}
 	hasBuffered := len(f.OfSteps[r])+len(f.OfLoops[r]) > 0
-	if hasBuffered && t.Link() == nil && !t.StartsLate() && !t.Source().Tied() {
+	if hasBuffered && t.Link() == nil && !t.StartsLate() && !t.Source().Bound() {
 		t.EnsureOptions().Sending = &record.Sending{From: r.From}
 	}
 }

@@ -173,8 +173,8 @@ func (r *Store) Lasts(t *record.Task, level uint64) bool {
 	if level < since.LastingFailures || !t.Parked() || t.Parent == "" || t.Job != "" {
 		return false
 	}
-	if t.Source().Tied() {
-		return tieRecords{r.rec}.Holds(t)
+	if t.Source().Bound() {
+		return bindingRecords{r.rec}.Holds(t)
 	}
 	return t.Source() != source.Request || t.Failure().Kind != source.Returned
 }
@@ -209,7 +209,7 @@ func (r *Store) ShelfOfDestination(namespace, method string, o *record.TaskOptio
 // shelveLasting keeps a task for which lasts is true. An object can end its timer or reply at any
 // time, so such an entry is due at the time review.
 func (r *Store) shelveLasting(t *record.Task, l record.Listed, review int64) {
-	if !t.Source().Tied() {
+	if !t.Source().Bound() {
 		review = Forever
 	}
 	l.Size = t.LastingBytes(l.Size)

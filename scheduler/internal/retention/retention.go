@@ -296,9 +296,9 @@ func (r *Store) RetainTask(t *record.Task, size uint64, at record.Moment) {
 		r.checkpoints.Remove(t.ID)
 	}
 	kind, keep := byte(record.ListedTask), t.Timing().Keep
-	hasTie := t.Source().Tied() || t.Source() == source.Request
+	hasBinding := t.Source().Bound() || t.Source() == source.Request
 	isInOtherRecords := t.ListingKeys() != nil || t.Sequels().Watched != 0
-	if t.HasValues() || t.HasFurtherRecords() || isInOtherRecords || hasTie {
+	if t.HasValues() || t.HasFurtherRecords() || isInOtherRecords || hasBinding {
 		kind = record.ListedLarge
 	}
 	if t.Parked() {
@@ -543,7 +543,7 @@ func (r *Store) removeFinished(id string) *record.Task {
 // ReleaseFinished removes the body, history, checkpoints, attachments and output files of a removed task.
 func (r *Store) ReleaseFinished(t *record.Task, at record.Moment) {
 	t.DeleteFurtherRecords(r.rec)
-	tieRecords{r.rec}.release(t)
+	bindingRecords{r.rec}.release(t)
 	r.checkpoints.Remove(t.ID)
 	r.Blobs.ReleaseTask(t, at.Now)
 	r.Blobs.Files.Release(t.OutputFiles(), 0)
@@ -660,7 +660,7 @@ func (r *Store) ForgetFinished(t *record.Task, at record.Moment) {
 // IsReplyToRemoved reports whether a failed task is the reply to an object that has been removed.
 // It must never run, so a step that waited for its retry could never continue.
 func (r *Store) IsReplyToRemoved(t *record.Task) bool {
-	return t.Source() == source.Reply && !r.Ties().Holds(t)
+	return t.Source() == source.Reply && !r.Bindings().Holds(t)
 }
 
 // ForgetPart removes the finished part of a round, unless something still needs it.

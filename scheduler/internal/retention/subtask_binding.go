@@ -10,7 +10,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// Named timers and replies are tied to the object that has sent them. Such a task can run only while a record names it:
+// Named timers and replies are bound to the object that has sent them. Such a task can run only
+// while a record names it:
 //
 //	ot/<namespace> <name>      the ID of the timer with this name
 //	ot/<namespace> /<task>     the ID of a reply
@@ -19,38 +20,39 @@ import (
 // The record outlasts a failure of its task. So a retry can tell whether the object has replaced the timer, or has been
 // removed, in the meantime. scheduler/subtask.go has the further rules of replies.
 
-// maxTies is the number of named timers and replies of one namespace. Its removal deletes their records together, like its items.
-const maxTies = record.MaxItems
+// maxBindings is the number of named timers and replies of one namespace. Its removal deletes their
+// records together, like its items.
+const maxBindings = record.MaxItems
 
-// tieRecords reads and writes the records of the tied tasks.
-type tieRecords struct{ rec record.Records }
+// bindingRecords reads and writes the records of the bound tasks.
+type bindingRecords struct{ rec record.Records }
 
-func tieCountKey(namespace string) string { return "on/" + namespace }
+func bindingCountKey(namespace string) string { return "on/" + namespace }
 
-// ObservedTies also tells the observer when an object ceases to wait for a finished task.
-type ObservedTies struct {
-	tieRecords
+// ObservedBindings also tells the observer when an object ceases to wait for a finished task.
+type ObservedBindings struct {
+	bindingRecords
 	retention *Store
 }
 
-func (r *Store) Ties() ObservedTies { return ObservedTies{tieRecords{r.rec}, r} }
+func (r *Store) Bindings() ObservedBindings { return ObservedBindings{bindingRecords{r.rec}, r} }
 
 // owner returns the ID of the task with a name, or "".
-func (l tieRecords) owner(namespace, name string) string {
-	b := l.rec.Get(record.TieKey(namespace, name))
+func (l bindingRecords) owner(namespace, name string) string {
+	b := l.rec.Get(record.BindingKey(namespace, name))
 	if b == nil {
 		return ""
 	}
 	return string(b[1:]) // the first byte is the format
 }
 
-// Holds reports whether a task is tied, and its object still wants it.
-func (l tieRecords) Holds(t *record.Task) bool {
-	return t.Source().Tied() && l.owner(t.Namespace, t.TieName()) == t.ID
+// Holds reports whether a task is bound, and its object still wants it.
+func (l bindingRecords) Holds(t *record.Task) bool {
+	return t.Source().Bound() && l.owner(t.Namespace, t.BindingName()) == t.ID
 }
 
-func (l tieRecords) Count(namespace string) int {
-	n, err := blobs.ReadNumber(l.rec.Get(tieCountKey(namespace)))
+func (l bindingRecords) Count(namespace string) int {
+	n, err := blobs.ReadNumber(l.rec.Get(bindingCountKey(namespace)))
 	if err != nil {
 		panic("scheduler: number of named timers and replies: " + err.Error())
 	}
@@ -58,41 +60,41 @@ func (l tieRecords) Count(namespace string) int {
 }
 
 // Set gives a name to a task, or to none if the ID is empty. It returns the earlier owner, or "".
-func (l tieRecords) Set(namespace, name, id string) (earlier string) {
+func (l bindingRecords) Set(namespace, name, id string) (earlier string) {
 	earlier = l.owner(namespace, name)
 	n := l.Count(namespace)
 	if earlier != "" {
 		n--
 	}
 	if id == "" {
-		l.rec.Delete(record.TieKey(namespace, name))
+		l.rec.Delete(record.BindingKey(namespace, name))
 	} else {
-		l.rec.Put(record.TieKey(namespace, name), append([]byte{record.RecordVersion}, id...))
+		l.rec.Put(record.BindingKey(namespace, name), append([]byte{record.RecordVersion}, id...))
 		n++
 	}
 	if n == 0 {
-		l.rec.Delete(tieCountKey(namespace))
+		l.rec.Delete(bindingCountKey(namespace))
 	} else {
-		l.rec.Put(tieCountKey(namespace), wire.AppendUint([]byte{record.RecordVersion}, uint64(n)))
+		l.rec.Put(bindingCountKey(namespace), wire.AppendUint([]byte{record.RecordVersion}, uint64(n)))
 	}
 	return earlier
 }
 
 // release removes the record of a task that can never run again, if it has one.
-func (l tieRecords) release(t *record.Task) {
+func (l bindingRecords) release(t *record.Task) {
 	if l.Holds(t) {
-		l.Set(t.Namespace, t.TieName(), "")
+		l.Set(t.Namespace, t.BindingName(), "")
 	}
 }
 
 // Clear removes the records of a namespace, and reports whether it had any.
-func (l ObservedTies) Clear(namespace string) bool {
+func (l ObservedBindings) Clear(namespace string) bool {
 	if l.Count(namespace) == 0 {
 		return false
 	}
-	keys := []string{tieCountKey(namespace)}
+	keys := []string{bindingCountKey(namespace)}
 	var owners []string
-	l.rec.Scan(record.TieKey(namespace, ""), "", func(key string, b []byte) bool {
+	l.rec.Scan(record.BindingKey(namespace, ""), "", func(key string, b []byte) bool {
 		keys, owners = append(keys, key), append(owners, string(b[1:]))
 		return true
 	})
@@ -108,20 +110,21 @@ func (l ObservedTies) Clear(namespace string) bool {
 }
 
 // MarkEnded marks a finished task if its object has cancelled it. A healthy service has many such tasks, and selections leave them out.
-func (l tieRecords) MarkEnded(t *record.Task) {
-	if t.State == record.Cancelled && t.Source().Tied() && !l.Holds(t) {
-		t.Options.Tie.Ended = true
+func (l bindingRecords) MarkEnded(t *record.Task) {
+	if t.State == record.Cancelled && t.Source().Bound() && !l.Holds(t) {
+		t.Options.Binding.Ended = true
 	}
 }
 
-// TieAllowsRetry checks that a retry brings back no timer that its object has ended, and contradicts no reply.
-func (r *Store) TieAllowsRetry(t *record.Task) record.Result {
-	switch x := t.Tie(); {
+// BindingAllowsRetry checks that a retry brings back no timer that its object has ended, and
+// contradicts no reply.
+func (r *Store) BindingAllowsRetry(t *record.Task) record.Result {
+	switch x := t.Binding(); {
 	case x.Replied:
 		return record.Refuse(record.Conflict, "the reply %s has told the sender how task %s has ended: only the sender can ask again", x.Reply, t.ID)
-	case t.Source() == source.NamedTimer && !r.Ties().Holds(t):
+	case t.Source() == source.NamedTimer && !r.Bindings().Holds(t):
 		return record.Refuse(record.Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove %[3]s"`, x.Timer, t.Namespace, t.ID)
-	case t.Source() == source.Reply && !r.Ties().Holds(t):
+	case t.Source() == source.Reply && !r.Bindings().Holds(t):
 		return record.Refuse(record.Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove %[2]s"`, t.Namespace, t.ID)
 	case t.Source() == source.Reply && r.Live.Tasks.ByID[x.Request] == nil && !r.Live.Tasks.HasOutcomeFor(t):
 		return record.Refuse(record.Conflict, `task %s is the reply to task %s: retry or remove that task first, see "farm task show %[2]s"`, t.ID, x.Request)
@@ -144,21 +147,22 @@ func (r *Store) keptForObject(t *record.Task, at record.Moment) bool {
 		return true
 	}
 	if r.KeptForReply(t) {
-		t = r.task(t.Tie().Reply)
+		t = r.task(t.Binding().Reply)
 	}
-	return t != nil && (t.State == record.Failed || t.IsOwed()) && tieRecords{r.rec}.Holds(t)
+	return t != nil && (t.State == record.Failed || t.IsOwed()) && bindingRecords{r.rec}.Holds(t)
 }
 
 // Only the report of a method makes a task a named timer, a request or a reply. No encoding of a Submit has these parts, so
 // no client, schedule, cell or handler can forge a reply.
 
-// TiedSubmits checks the timers and replies of a report, and returns its submissions with their ties.
-func (r *Store) TiedSubmits(t *record.Task, c *record.Complete, level uint64) ([]*record.Submit, record.Result) {
+// BoundSubmits checks the timers and replies of a report, and returns its submissions with their
+// bindings.
+func (r *Store) BoundSubmits(t *record.Task, c *record.Complete, level uint64) ([]*record.Submit, record.Result) {
 	switch {
-	case !c.HasTies():
+	case !c.HasBindings():
 		return c.Submits, record.Result{Code: record.OK}
-	case level < since.TiedMessages || !t.CallsMethod() || c.Access != nil:
-		return nil, record.Refuse(record.Invalid, "only methods have named timers and replies, from feature level %d on", since.TiedMessages)
+	case level < since.BoundMessages || !t.CallsMethod() || c.Access != nil:
+		return nil, record.Refuse(record.Invalid, "only methods have named timers and replies, from feature level %d on", since.BoundMessages)
 	case max(len(c.Timers), len(c.Submits)) > record.SubmitLimit(level):
 		return nil, record.Refuse(record.Limit, "the method has more than %d messages or changes of timers, which is the limit", record.SubmitLimit(level))
 	}
@@ -170,72 +174,74 @@ func (r *Store) TiedSubmits(t *record.Task, c *record.Complete, level uint64) ([
 		if x.Task == "" {
 			continue
 		}
-		if timer := tieSubmit(t, submits, x.Task, &record.Tie{Timer: x.Name}); timer == nil || timer.Namespace != t.Namespace {
+		if timer := bindSubmit(t, submits, x.Task, &record.Binding{Timer: x.Name}); timer == nil || timer.Namespace != t.Namespace {
 			return nil, record.Refuse(record.Invalid, "the timer %s must call a method in its own namespace, without an ID or a unique key", x.Name)
 		}
-		if r.Ties().owner(t.Namespace, x.Name) == "" {
+		if r.Bindings().owner(t.Namespace, x.Name) == "" {
 			added++
 		}
 	}
 	for _, id := range c.Replies {
-		if !tieReply(t, submits, id) {
+		if !bindReply(t, submits, id) {
 			return nil, record.Refuse(record.Invalid, "task %.200s is no reply to a request of the same method", id)
 		}
 	}
-	if r.Ties().Count(t.Namespace)+added > maxTies {
-		return nil, record.Refuse(record.Limit, "namespace %s would have more than %d named timers and open requests, which is the limit", t.Namespace, maxTies)
+	if r.Bindings().Count(t.Namespace)+added > maxBindings {
+		return nil, record.Refuse(record.Limit, "namespace %s would have more than %d named timers and open requests, which is the limit", t.Namespace, maxBindings)
 	}
 	return submits, record.Result{Code: record.OK}
 }
 
-// tieSubmit replaces a submission by a copy with a tie, and returns that copy, or nil if the submission cannot have the tie.
-// A submission with a chosen ID or a unique key might create no task.
-func tieSubmit(parent *record.Task, submits []*record.Submit, id string, x *record.Tie) *record.Submit {
+// bindSubmit replaces a submission by a copy with a binding, and returns that copy, or nil if the
+// submission cannot have the binding. A submission with a chosen ID or a unique key might create no
+// task.
+func bindSubmit(parent *record.Task, submits []*record.Submit, id string, x *record.Binding) *record.Submit {
 	i := slices.IndexFunc(submits, func(c *record.Submit) bool { return c.ID == id })
 	if i < 0 || !record.DerivedFrom(parent, id) {
 		return nil
 	}
 	c := *submits[i]
-	if !c.CallsMethod() || c.Tie != nil || c.Options.Unique != nil {
+	if !c.CallsMethod() || c.Binding != nil || c.Options.Unique != nil {
 		return nil
 	}
-	c.Tie, submits[i] = x, &c
+	c.Binding, submits[i] = x, &c
 	return &c
 }
 
-// tieReply ties a reply and its request to each other, and reports whether both are valid.
-func tieReply(parent *record.Task, submits []*record.Submit, id string) bool {
-	reply := tieSubmit(parent, submits, id, &record.Tie{})
+// bindReply binds a reply and its request to each other, and reports whether both are valid.
+func bindReply(parent *record.Task, submits []*record.Submit, id string) bool {
+	reply := bindSubmit(parent, submits, id, &record.Binding{})
 	if reply == nil || reply.Namespace != parent.Namespace {
 		return false
 	}
 	if len(reply.Options.After) != 1 || reply.Options.AfterWhen != record.AllFinished {
 		return false
 	}
-	reply.Tie.Request = reply.Options.After[0]
-	return tieSubmit(parent, submits, reply.Tie.Request, &record.Tie{Reply: id, Sender: parent.Namespace}) != nil
+	reply.Binding.Request = reply.Options.After[0]
+	return bindSubmit(parent, submits, reply.Binding.Request, &record.Binding{Reply: id, Sender: parent.Namespace}) != nil
 }
 
 // WithoutMovedTimers returns the subtasks of a task except those that replace a waiting timer, and so need no further memory.
 func (r *Store) WithoutMovedTimers(t *record.Task, children []*record.Submit) []*record.Submit {
 	return slices.DeleteFunc(slices.Clone(children), func(c *record.Submit) bool {
-		if c.Tie == nil || c.Tie.Timer == "" {
+		if c.Binding == nil || c.Binding.Timer == "" {
 			return false
 		}
-		earlier := r.Live.Tasks.ByID[r.Ties().owner(t.Namespace, c.Tie.Timer)]
+		earlier := r.Live.Tasks.ByID[r.Bindings().owner(t.Namespace, c.Binding.Timer)]
 		return earlier != nil && earlier != t
 	})
 }
 
-// RecordTies stores the timers and replies of a successful report, and returns the IDs of the timers that have lost their names.
-// It comes before the creation of the subtasks, because a request can expire at once.
-func (r *Store) RecordTies(t *record.Task, c *record.Complete) (replaced []string) {
-	r.Ties().release(t)
+// RecordBindings stores the timers and replies of a successful report, and returns the IDs of the
+// timers that have lost their names. It comes before the creation of the subtasks, because a
+// request can expire at once.
+func (r *Store) RecordBindings(t *record.Task, c *record.Complete) (replaced []string) {
+	r.Bindings().release(t)
 	for _, id := range c.Replies {
-		r.Ties().Set(t.Namespace, record.ReplyName(id), id)
+		r.Bindings().Set(t.Namespace, record.ReplyName(id), id)
 	}
 	for _, x := range c.Timers {
-		if earlier := r.Ties().Set(t.Namespace, x.Name, x.Task); earlier != "" {
+		if earlier := r.Bindings().Set(t.Namespace, x.Name, x.Task); earlier != "" {
 			replaced = append(replaced, earlier)
 		}
 	}
@@ -243,13 +249,13 @@ func (r *Store) RecordTies(t *record.Task, c *record.Complete) (replaced []strin
 }
 
 // AwaitsReply reports whether a task is a request whose reply can still run, perhaps after a retry.
-func (l tieRecords) AwaitsReply(t *record.Task) bool {
-	x := t.Tie()
+func (l bindingRecords) AwaitsReply(t *record.Task) bool {
+	x := t.Binding()
 	return t.Source() == source.Request && l.owner(x.Sender, record.ReplyName(x.Reply)) != ""
 }
 
 // KeptForReply reports whether a finished task has an outcome that its reply has yet to read.
 func (r *Store) KeptForReply(t *record.Task) bool {
-	hasOutcome := t.State == record.Succeeded || t.Tie().Replied
-	return hasOutcome && tieRecords{r.rec}.AwaitsReply(t)
+	hasOutcome := t.State == record.Succeeded || t.Binding().Replied
+	return hasOutcome && bindingRecords{r.rec}.AwaitsReply(t)
 }

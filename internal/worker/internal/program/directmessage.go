@@ -37,7 +37,7 @@ func (c *exchange) beginDirectMessage() error {
 	if c.attempt.FurtherBegun == len(further) {
 		return frame.ErrInvalid
 	}
-	*s = subtasks{directMessage: further[c.attempt.FurtherBegun].Task, earlier: s.all(), ties: s.ties}
+	*s = subtasks{directMessage: further[c.attempt.FurtherBegun].Task, earlier: s.all(), messageBindings: s.messageBindings}
 	c.attempt.FurtherBegun++
 	c.link.NextInput()
 	return nil

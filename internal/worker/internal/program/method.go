@@ -91,9 +91,9 @@ func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.method.large = maps.Clone(ns.Large)
 	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
 	x.identity.deployment = x.attempt.Assign.Deployment
-	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: true, MayRenumber: true, MayTie: true}
+	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: true, MayRenumber: true, MayBind: true}
 	x.request.Method.Read = x.attempt.IsRead()
-	describeTies(x.request.Method, x.attempt.Assign)
+	describeBindings(x.request.Method, x.attempt.Assign)
 	if work := x.attempt.Work; work.IsMessage {
 		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
 		x.method.arguments, x.attached.Input = x.attached.Input, nil

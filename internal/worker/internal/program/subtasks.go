@@ -46,7 +46,7 @@ type subtasks struct {
 	argumentBytes int                               // of the messages
 	checking      time.Duration                     // that the checks of their source have taken
 	posted        [protocol.MaxPostArguments][]byte // the last argument of a post in each position
-	ties
+	messageBindings
 
 	// After a further direct message has begun, the fields above count only for that direct
 	// message.

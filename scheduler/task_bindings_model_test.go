@@ -13,34 +13,35 @@ import (
 	"farm/scheduler/record"
 )
 
-// tieModel plays methods and an operator. It knows from their acts alone which timers and replies may run.
-type tieModel struct {
+// bindingModel plays methods and an operator. It knows from their acts alone which timers and
+// replies may run.
+type bindingModel struct {
 	t     *testing.T
 	rnd   *rand.Rand
 	s     *State
 	twin  *twin
 	ids   []string
-	tied  map[string]*modelTie // by the ID of the timer or reply
-	ended map[string]bool      // requests whose reply has started
-	seen  map[string]int       // how often each case has occurred
+	bound map[string]*modelBinding // by the ID of the timer or reply
+	ended map[string]bool          // requests whose reply has started
+	seen  map[string]int           // how often each case has occurred
 }
 
-type modelTie struct {
+type modelBinding struct {
 	namespace, name, request string
 	wanted                   bool // it has not succeeded, and neither its object nor the operator has removed it
 }
 
-func (m *tieModel) one(in int) bool   { return m.rnd.IntN(in) == 0 }
-func (m *tieModel) namespace() string { return fmt.Sprint("acct-", m.rnd.IntN(3)) }
+func (m *bindingModel) one(in int) bool   { return m.rnd.IntN(in) == 0 }
+func (m *bindingModel) namespace() string { return fmt.Sprint("acct-", m.rnd.IntN(3)) }
 
-func (m *tieModel) newID(prefix string) string {
+func (m *bindingModel) newID(prefix string) string {
 	m.ids = append(m.ids, fmt.Sprint(prefix, len(m.ids)))
 	return m.ids[len(m.ids)-1]
 }
 
 // end marks the timer with a name as unwanted, or all timers and replies of the namespace if the name is empty.
-func (m *tieModel) end(namespace, name string) {
-	for _, x := range m.tied {
+func (m *bindingModel) end(namespace, name string) {
+	for _, x := range m.bound {
 		isMeant := name == "" || x.name == name
 		if x.namespace == namespace && isMeant {
 			x.wanted = false
@@ -49,7 +50,7 @@ func (m *tieModel) end(namespace, name string) {
 }
 
 // both changes the state and its twin, and follows the effects.
-func (m *tieModel) both(change func(*State)) {
+func (m *bindingModel) both(change func(*State)) {
 	change(m.s)
 	change(m.twin.state)
 	for _, e := range m.s.effects {
@@ -65,7 +66,7 @@ func (m *tieModel) both(change func(*State)) {
 	m.check()
 }
 
-func (m *tieModel) apply(c record.Command) (r record.Result) {
+func (m *bindingModel) apply(c record.Command) (r record.Result) {
 	m.both(func(s *State) {
 		decoded, err := record.DecodeCommand(wire.NewReader(c.AppendTo(nil)))
 		if err != nil {
@@ -76,9 +77,9 @@ func (m *tieModel) apply(c record.Command) (r record.Result) {
 	return r
 }
 
-func (m *tieModel) check() {
+func (m *bindingModel) check() {
 	for _, t := range m.s.runningWhere(func(*record.Task) bool { return true }) {
-		switch x := m.tied[t.ID]; {
+		switch x := m.bound[t.ID]; {
 		case m.ended[t.ID]:
 			m.t.Fatalf("the request %s runs after its reply", t.ID)
 		case x == nil:
@@ -91,7 +92,7 @@ func (m *tieModel) check() {
 }
 
 // checkRequest checks a request whose reply runs.
-func (m *tieModel) checkRequest(id string) {
+func (m *bindingModel) checkRequest(id string) {
 	switch request := m.s.Task(id); {
 	case request == nil && m.ended[id]:
 		m.t.Fatalf("the outcome of %s has changed", id)
@@ -107,7 +108,7 @@ func (m *tieModel) checkRequest(id string) {
 }
 
 // success returns the successful report of a random running task, or nil.
-func (m *tieModel) success() (*record.Task, *record.Complete) {
+func (m *bindingModel) success() (*record.Task, *record.Complete) {
 	running := m.s.runningWhere(func(t *record.Task) bool { return m.s.Head(t.Namespace) == t })
 	if len(running) == 0 {
 		return nil, nil
@@ -117,8 +118,8 @@ func (m *tieModel) success() (*record.Task, *record.Complete) {
 		BaseVersion: m.s.namespaces.Get(t.Namespace).Version}
 }
 
-func (m *tieModel) report(c *record.Complete) {
-	if x := m.tied[c.Task]; x != nil && c.Status == record.Success {
+func (m *bindingModel) report(c *record.Complete) {
+	if x := m.bound[c.Task]; x != nil && c.Status == record.Success {
 		x.wanted = false
 	}
 	m.apply(c)
@@ -127,7 +128,7 @@ func (m *tieModel) report(c *record.Complete) {
 	}
 }
 
-func (m *tieModel) runMethod() {
+func (m *bindingModel) runMethod() {
 	t, c := m.success()
 	switch {
 	case t == nil:
@@ -150,7 +151,7 @@ func (m *tieModel) runMethod() {
 			c.Delta.Put = []record.Item{{Key: "last", Value: []byte(t.ID)}}
 		}
 	}
-	reply := m.tied[t.ID+"r"]
+	reply := m.bound[t.ID+"r"]
 	isUnheard := reply != nil && !reply.wanted && c.Status == record.Failure
 	m.report(c)
 	if isUnheard && !t.Parked() {
@@ -158,7 +159,7 @@ func (m *tieModel) runMethod() {
 	}
 }
 
-func (m *tieModel) send(t *record.Task, c *record.Complete) {
+func (m *bindingModel) send(t *record.Task, c *record.Complete) {
 	root, _, _ := strings.Cut(t.ID, "/")
 	id, name := m.newID(root+"/"), fmt.Sprint("timer", m.rnd.IntN(2))
 	switch m.rnd.IntN(6) {
@@ -168,15 +169,15 @@ func (m *tieModel) send(t *record.Task, c *record.Complete) {
 	case 1, 2:
 		m.end(t.Namespace, name)
 		setTimer(c, id, t.Namespace, name).Delay = m.rnd.Int64N(3) * record.Second
-		m.tied[id] = &modelTie{namespace: t.Namespace, name: name, wanted: true}
+		m.bound[id] = &modelBinding{namespace: t.Namespace, name: name, wanted: true}
 	default:
 		ask(c, id, t.Namespace, m.namespace()).Options.Within = m.rnd.Int64N(2) * 5 * record.Second
-		m.tied[id+"r"] = &modelTie{namespace: t.Namespace, request: id, wanted: true}
+		m.bound[id+"r"] = &modelBinding{namespace: t.Namespace, request: id, wanted: true}
 		m.ids = append(m.ids, id+"r")
 	}
 }
 
-func (m *tieModel) step() {
+func (m *bindingModel) step() {
 	passed, starves := m.rnd.Int64N(record.Second), m.one(3)
 	m.both(func(s *State) {
 		s.Advance(s.Clock + passed)
@@ -197,8 +198,8 @@ func (m *tieModel) step() {
 	case k < 18:
 		m.apply(&record.Retry{ID: id})
 	case k < 22:
-		if m.apply(&record.PurgeTask{ID: id}).Code == record.OK && m.tied[id] != nil {
-			m.tied[id].wanted = false
+		if m.apply(&record.PurgeTask{ID: id}).Code == record.OK && m.bound[id] != nil {
+			m.bound[id].wanted = false
 		}
 	default:
 		m.runMethod()
@@ -215,7 +216,7 @@ func (m *tieModel) step() {
 }
 
 // repair retries everything, and lets each attempt succeed. Then each wanted timer and reply must have run.
-func (m *tieModel) repair() {
+func (m *bindingModel) repair() {
 	for range 4 {
 		m.both(func(s *State) { s.Advance(s.Clock + 3*record.Second) })
 		for _, id := range m.ids {
@@ -225,7 +226,7 @@ func (m *tieModel) repair() {
 			m.report(c)
 		}
 	}
-	for id, x := range m.tied {
+	for id, x := range m.bound {
 		if x.wanted {
 			m.t.Fatalf("task %s has never run: %+v", id, m.s.Task(id))
 		}
@@ -238,14 +239,14 @@ func (m *tieModel) repair() {
 	}
 }
 
-func TestTiesFollowTheModel(t *testing.T) {
+func TestBindingsFollowTheModel(t *testing.T) {
 	tier.Gate(t)
 	seen := map[string]int{}
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := newTiedBank(t).state
-			m := &tieModel{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), s: s, twin: s.twin(), ids: []string{"none"},
-				tied: map[string]*modelTie{}, ended: map[string]bool{}, seen: seen}
+			s := newBoundBank(t).state
+			m := &bindingModel{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), s: s, twin: s.twin(), ids: []string{"none"},
+				bound: map[string]*modelBinding{}, ended: map[string]bool{}, seen: seen}
 			for range 300 {
 				m.step()
 			}

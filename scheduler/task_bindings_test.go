@@ -25,9 +25,9 @@ func setTimer(c *record.Complete, id, namespace, name string) *record.Submit {
 	return x
 }
 
-func newTiedBank(t *testing.T) *bank {
+func newBoundBank(t *testing.T) *bank {
 	s := newBank(t)
-	s.want(record.OK, "", &record.RaiseLevel{Level: since.TiedMessages})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.BoundMessages})
 	return s
 }
 
@@ -43,13 +43,13 @@ func (s *bank) order(adjust func(*record.Complete)) record.Code {
 
 func asItIs(*record.Complete) {}
 
-func TestTiesNeedTheLevel(t *testing.T) {
+func TestBindingsNeedTheLevel(t *testing.T) {
 	if code := newBank(t).order(asItIs); code != record.Invalid {
 		t.Errorf("a request at level 7 gives %v", code)
 	}
 }
 
-func TestInvalidTies(t *testing.T) {
+func TestInvalidBindings(t *testing.T) {
 	for name, adjust := range map[string]func(*record.Complete){
 		"a reply to another object": func(c *record.Complete) { c.Submits[1].Namespace = "acct-3" },
 		"a reply to another task":   func(c *record.Complete) { c.Submits[1].Options.After = []string{"o"} },
@@ -62,20 +62,20 @@ func TestInvalidTies(t *testing.T) {
 		"a timer with an ID":        func(c *record.Complete) { setTimer(c, "chosen", "acct-1", "x") },
 		"the name of a reply":       func(c *record.Complete) { c.Timers = []record.TimerChange{{Name: record.ReplyName("o/1r")}} },
 	} {
-		if code := newTiedBank(t).order(adjust); code != record.Invalid {
+		if code := newBoundBank(t).order(adjust); code != record.Invalid {
 			t.Errorf("%s gives %v", name, code)
 		}
 	}
 }
 
 func TestDeploymentKeepsTheMethodOfAReply(t *testing.T) {
-	s := newTiedBank(t)
+	s := newBoundBank(t)
 	s.order(asItIs)
 	s.want(record.Conflict, s.ci, deployCommand("acct-*", "v2", 1, "A.Pay"))
 }
 
 func TestRequestCanExpireAtOnce(t *testing.T) {
-	s := newTiedBank(t)
+	s := newBoundBank(t)
 	s.state.Advance(s.state.Clock + record.Second)
 	s.order(func(c *record.Complete) { c.Submits[0].Options.Deadline = 1 })
 	s.wantState("o/1r", record.Running)
@@ -83,7 +83,7 @@ func TestRequestCanExpireAtOnce(t *testing.T) {
 }
 
 func TestRequestWithAFailedDependencyGetsItsReply(t *testing.T) {
-	s := newTiedBank(t)
+	s := newBoundBank(t)
 	s.order(func(c *record.Complete) {
 		o := ask(c, "o/2", "acct-1", "acct-3").Options
 		o.After, o.AfterWhen = []string{"o/1"}, record.AllSucceeded
@@ -94,7 +94,7 @@ func TestRequestWithAFailedDependencyGetsItsReply(t *testing.T) {
 }
 
 func TestNobodyAdvisesRetryingTheRequestOfARemovedSender(t *testing.T) {
-	s := newTiedBank(t)
+	s := newBoundBank(t)
 	s.order(asItIs)
 	s.want(record.OK, s.admin, &record.Submit{ID: "drop", Namespace: "acct-1", Kind: record.Drop})
 	s.report("o/1", record.Complete{Status: record.Failure, Cause: declined})
@@ -104,7 +104,7 @@ func TestNobodyAdvisesRetryingTheRequestOfARemovedSender(t *testing.T) {
 }
 
 func TestReplyArrivesInAFullFarm(t *testing.T) {
-	s := newTiedBank(t)
+	s := newBoundBank(t)
 	s.order(asItIs)
 	s.want(record.OK, "", &record.SetMemory{Bytes: 1, Node: "n1"})
 	s.report("o/1", record.Complete{Status: record.Success})
@@ -112,7 +112,7 @@ func TestReplyArrivesInAFullFarm(t *testing.T) {
 }
 
 func TestTimerMovesInAFullFarm(t *testing.T) {
-	s := newTiedBank(t)
+	s := newBoundBank(t)
 	s.order(func(c *record.Complete) { setTimer(c, "o/2", "acct-1", "x") })
 	s.want(record.OK, s.web, methodCall("move", "acct-1", "A.Pay", ""))
 	s.want(record.OK, "", &record.SetMemory{Bytes: 1, Node: "n1"})
@@ -124,7 +124,7 @@ func TestTimerMovesInAFullFarm(t *testing.T) {
 }
 
 func TestRequestStaysForItsReply(t *testing.T) {
-	s := newTiedBank(t)
+	s := newBoundBank(t)
 	s.order(asItIs)
 	s.report("o/1", record.Complete{Status: record.Failure, Cause: "call: panic"})
 	s.state.Advance(s.state.Clock + 2*record.Retention)
@@ -143,13 +143,13 @@ func TestRequestStaysForItsReply(t *testing.T) {
 	if s.state.Task("o/1") != nil {
 		t.Error("the request outlasts its reply")
 	}
-	if n := s.state.retention.Ties().Count("acct-1"); n != 0 {
+	if n := s.state.retention.Bindings().Count("acct-1"); n != 0 {
 		t.Errorf("%d ties are left", n)
 	}
 }
 
 func TestStepWaitsForRepliesButNotForRepairs(t *testing.T) {
-	s := newTiedBank(t)
+	s := newBoundBank(t)
 	want := func(messages [2]int) {
 		t.Helper()
 		if live, failed, _ := s.state.MessagesFrom("o", 9); [2]int{live, len(failed)} != messages {

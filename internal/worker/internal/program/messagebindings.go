@@ -18,19 +18,19 @@ import (
 // maxMisfit is the greatest size of the reason why a message does not fit, in bytes.
 const maxMisfit = 1 << 10
 
-// ties has what a report says about its subtasks, as in api.Complete.
-type ties struct {
+// messageBindings has what a report says about its subtasks, as in api.Complete.
+type messageBindings struct {
 	timers  []*api.TimerChange
 	replies []string
 	misfits []*api.Misfit
 }
 
-func (t *ties) addTo(c *api.Complete) {
+func (t *messageBindings) addTo(c *api.Complete) {
 	c.Timers, c.Replies, c.Misfits = t.timers, t.replies, t.misfits
 }
 
-// describeTies tells the program whether its call is a request or a reply.
-func describeTies(m *protocol.Method, in *api.Assign) {
+// describeBindings tells the program whether its call is a request or a reply.
+func describeBindings(m *protocol.Method, in *api.Assign) {
 	end := in.RepliesTo
 	m.IsRequest = in.IsRequest
 	m.RepliesTo = protocol.RequestEnd{Request: end.GetRequest(), Error: end.GetError(), Unanswered: end.GetUnanswered()}
