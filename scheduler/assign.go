@@ -347,7 +347,7 @@ func (s *State) carryOut(n *record.Namespace, t *record.Task) {
 	if !s.takesTurn(t) {
 		return
 	}
-	defer s.spendBytes(t.Kind.Chore(), s.namespaces.ChangedBytes)
+	defer s.spendBytes(t.Kind.BackgroundOp(), s.namespaces.ChangedBytes)
 	t.Attempt, t.Started = 1, s.Clock
 	var r record.Result
 	switch t.Kind {

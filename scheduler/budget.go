@@ -21,8 +21,8 @@ import (
 // continues like the others. Changes of running tasks need no portions, because record/worker.go
 // limits their number. budget.go applies the same rule to the data of namespaces.
 
-// mayDo reports whether the current entry can go on with a chore.
-func (s *State) mayDo(c record.Chore) bool {
+// mayDo reports whether the current entry can go on with a background operation.
+func (s *State) mayDo(c record.BackgroundOp) bool {
 	return s.Level < since.Portions || (s.entry.Spent[c] < s.memory.Portion() && !s.pause.putsOff(c))
 }
 
@@ -64,8 +64,8 @@ func (s *State) skip(t *record.Task) {
 	s.placement.Skip(&t.Placing)
 }
 
-// runningWhere returns the selected running tasks, the newest first. A chore that ends tasks must
-// end these at once, because mustHold cannot stop a task that a worker already has.
+// runningWhere returns the selected running tasks, the newest first. A background operation that
+// ends tasks must end these at once, because mustHold cannot stop a task that a worker already has.
 func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Task) {
 	for _, w := range s.workers.List {
 		for _, t := range w.Tasks {
@@ -84,7 +84,7 @@ func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Ta
 func (s *State) takesTurn(t *record.Task) bool {
 	isNew := t.Order > s.entry.Order // the size of the entry limits their number, but not their bytes
 	mayGo := (isNew || s.mayDo(record.Turning)) && !s.pause.holdsTurn(t, isNew)
-	if !mayGo || !s.mayDo(t.Kind.Chore()) || s.mustHold(t) {
+	if !mayGo || !s.mayDo(t.Kind.BackgroundOp()) || s.mustHold(t) {
 		s.pending.Turns = append(s.pending.Turns, t)
 		return false
 	}
@@ -133,8 +133,9 @@ func (s *State) loadTurns() {
 // in its line until a later entry, and a worker must repeat a heavy report. A change is atomic, so
 // an entry exceeds each portion by at most one change.
 
-// spendBytes charges a chore with the changes of namespaces since an earlier value of ChangedBytes.
-func (s *State) spendBytes(c record.Chore, before uint64) {
+// spendBytes charges a background operation with the changes of namespaces since an earlier value
+// of ChangedBytes.
+func (s *State) spendBytes(c record.BackgroundOp, before uint64) {
 	if s.Level >= since.WeighedChanges {
 		s.entry.Spent[c] += s.namespaces.ChangedBytes - before
 	}

@@ -315,9 +315,9 @@ func (s *State) endPause(*record.EndPause) record.Result {
 // assignsTasks reports whether workers can get tasks at all.
 func (s *State) assignsTasks() bool { return s.full == "" && !s.pause.on }
 
-// putsOff reports whether a chore must wait for the end of the pause. A removal can cause these
-// chores. The other chores that a pause stops begin in applyDue.
-func (p *farmPause) putsOff(c record.Chore) bool {
+// putsOff reports whether a background operation must wait for the end of the pause. A removal can
+// cause these background operations. The other operations that a pause stops begin in applyDue.
+func (p *farmPause) putsOff(c record.BackgroundOp) bool {
 	return p.on && (c == record.Hastening || c == record.Informing || c == record.Waking)
 }
 

@@ -33,7 +33,7 @@ func (s *scene) restorePaused() {
 	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 9, Slots: 8, Has: []string{"level:9"}})
 }
 
-// usePortionsOfOneTask lets each entry change one task in each chore.
+// usePortionsOfOneTask lets each entry change one task in each background operation.
 func (s *State) usePortionsOfOneTask() {
 	s.Step(&record.SetMemory{Bytes: active.PortionPart * (record.TaskMemory - 1), Node: "n1"})
 }
@@ -63,7 +63,8 @@ func changeBesidesTime(before, after plainRecords) error {
 	return nil
 }
 
-// randomBackup returns a traffic whose state has any level, and often unfinished chores.
+// randomBackup returns a traffic whose state has any level, and often unfinished background
+// operations.
 func randomBackup(t *rapid.T) (g *traffic, next func() record.Command) {
 	s := mustLoad(plainRecords{})
 	s.Step(&record.FoundCluster{Cluster: "old"})

@@ -14,7 +14,7 @@ import (
 	"farm/scheduler/since"
 )
 
-// hasPendingChanges reports whether later entries must continue a chore.
+// hasPendingChanges reports whether later entries must continue a background operation.
 func (s *State) hasPendingChanges() bool {
 	first := s.deadlines.First()
 	someAreOverdue := first != nil && s.isOverdue(first)
@@ -22,7 +22,7 @@ func (s *State) hasPendingChanges() bool {
 	return s.Level >= since.Portions && remains
 }
 
-// useUpPortions lets the rest of the entry do no chore that changes tasks.
+// useUpPortions lets the rest of the entry do no background operation that changes tasks.
 func (s *State) useUpPortions() {
 	for c := range record.Copying {
 		s.entry.Spent[c] = active.MaxPortion
@@ -42,7 +42,7 @@ func checkDoomed(s *State) error {
 	return nil
 }
 
-// TestInvariantsWithSmallPortions lets commands and loads meet unfinished chores.
+// TestInvariantsWithSmallPortions lets commands and loads meet unfinished background operations.
 func TestInvariantsWithSmallPortions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})

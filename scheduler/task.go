@@ -399,7 +399,8 @@ func (e *taskEncoder) record(t *record.Task) []byte {
 	return b[at:len(b):len(b)]
 }
 
-// renew moves a queued task to the end of the order. Unfinished chores know their tasks by the order, so they reach this one now.
+// renew moves a queued task to the end of the order. Unfinished background operations know their
+// tasks by the order, so they reach this one now.
 func (s *State) renew(t *record.Task) {
 	s.redate(t)
 	if n := s.pending.CancellationOf(t); n != nil {

@@ -132,38 +132,38 @@ func (x Scope) AppendKey(b []byte) []byte {
 	return AppendStrings(AppendStrings(b, x.Needs), x.Imports)
 }
 
-// Chore is a kind of change that one event can cause in any number of tasks. Each chore has its own
-// portion, so that a million expiring tasks do not delay a timer.
-type Chore int
+// BackgroundOp is a kind of change that one event can cause in any number of tasks. Each background
+// operation has its own portion, so that a million expiring tasks do not delay a timer.
+type BackgroundOp int
 
 const (
-	Starting   Chore = iota // delayed tasks whose time has come, see scheduler/task_timing.go
-	Hastening               // due tasks that a new task would overtake, see scheduler/budget.go
-	Expiring                // tasks past their deadline, see scheduler/task_timing.go
-	Redating                // tasks with calendar times, see scheduler/farm.go
-	Cancelling              // tasks of jobs, deployments and namespaces, see scheduler/job_end.go and scheduler/deployment_calls.go
-	Informing               // tasks that wait for one that has ended, see scheduler/task_timing.go
-	Waking                  // blocked tasks, see scheduler/transaction_wait.go
-	Turning                 // tasks that leave a line without a worker, so that the next one has its turn
-	Avoiding                // retries that wait for a better worker, see scheduler/task_fault.go
-	Stepping                // parts and messages of steps, see loops/step.go
-	Releasing               // tasks that wait for memory, see scheduler/memory_backlog.go
-	Copying                 // bytes of forks and restores; scheduler/budget.go has this chore and the next three
-	dropping                // bytes of removed namespaces
-	patching                // bytes that clients change
-	Reporting               // bytes that attempts change
-	chores
+	Starting   BackgroundOp = iota // delayed tasks whose time has come, see scheduler/task_timing.go
+	Hastening                      // due tasks that a new task would overtake, see scheduler/budget.go
+	Expiring                       // tasks past their deadline, see scheduler/task_timing.go
+	Redating                       // tasks with calendar times, see scheduler/farm.go
+	Cancelling                     // tasks of jobs, deployments and namespaces, see scheduler/job_end.go and scheduler/deployment_calls.go
+	Informing                      // tasks that wait for one that has ended, see scheduler/task_timing.go
+	Waking                         // blocked tasks, see scheduler/transaction_wait.go
+	Turning                        // tasks that leave a line without a worker, so that the next one has its turn
+	Avoiding                       // retries that wait for a better worker, see scheduler/task_fault.go
+	Stepping                       // parts and messages of steps, see loops/step.go
+	Releasing                      // tasks that wait for memory, see scheduler/memory_backlog.go
+	Copying                        // bytes of forks and restores; scheduler/budget.go has this background operation and the next three
+	dropping                       // bytes of removed namespaces
+	patching                       // bytes that clients change
+	Reporting                      // bytes that attempts change
+	backgroundOps
 )
 
-// PortionUse counts the bytes that the current log entry has changed in each chore.
+// PortionUse counts the bytes that the current log entry has changed in each background operation.
 type PortionUse struct {
-	Spent [chores]uint64
+	Spent [backgroundOps]uint64
 	Order uint64 // Counters.Order before the entry
 }
 
-// Spend counts a task for the portion of a chore. A step that resumes a failed task stores its
-// outcome again.
-func (u *PortionUse) Spend(c Chore, t *Task) {
+// Spend counts a task for the portion of a background operation. A step that resumes a failed task
+// stores its outcome again.
+func (u *PortionUse) Spend(c BackgroundOp, t *Task) {
 	u.Spent[c] += uint64(t.Footprint())
 	if c == Stepping {
 		u.Spent[c] += uint64(len(t.Outcome))
@@ -181,9 +181,9 @@ const (
 	BaseMemory   = 256 << 20 // bytes that a busy node needs with an empty account
 )
 
-// Chore returns the chore that pays for the bytes of a task without a worker. There are three, so
-// that "farm set" does not wait behind hundreds of forks.
-func (k Kind) Chore() Chore {
+// BackgroundOp returns the background operation that pays for the bytes of a task without a worker.
+// There are three, so that "farm set" does not wait behind hundreds of forks.
+func (k Kind) BackgroundOp() BackgroundOp {
 	switch k {
 	case Fork, Restore:
 		return Copying

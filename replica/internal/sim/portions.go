@@ -37,12 +37,12 @@ func portionOf(account record.LimitUsage) int {
 	return min(int(account.Max/part), most)
 }
 
-// checkEntryBytes checks the changes of an entry with the given size. Each chore can exceed its
-// portion by one task or one change of a namespace.
+// checkEntryBytes checks the changes of an entry with the given size. Each background operation can
+// exceed its portion by one task or one change of a namespace.
 func (c *checker) checkEntryBytes(size, commands, portion int) {
-	const chores, choresOfNamespaces, copies, taskBytes = 16, 4, 6, 2 << 10
+	const backgroundOps, backgroundOpsOfNamespaces, copies, taskBytes = 16, 4, 6, 2 << 10
 	c.state.Settle()
-	bound := copies*size + commands*taskBytes + chores*(portion+taskBytes) + choresOfNamespaces*modelBytes
+	bound := copies*size + commands*taskBytes + backgroundOps*(portion+taskBytes) + backgroundOpsOfNamespaces*modelBytes
 	if c.entryBytes > bound {
 		c.w.fail("portion", "an entry of %d bytes changes %d bytes of the state, want at most %d", size, c.entryBytes, bound)
 	}

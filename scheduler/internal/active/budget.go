@@ -16,7 +16,7 @@ const (
 	PortionPart = 64 // divides the limit of the account to give the portion of smaller nodes
 )
 
-// Portion returns the bytes after which an entry stops a chore.
+// Portion returns the bytes after which an entry stops a background operation.
 func (m *MemoryAccount) Portion() uint64 {
 	if m.Limit.Bytes == 0 {
 		return MaxPortion
