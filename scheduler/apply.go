@@ -16,7 +16,7 @@ import (
 // Advance sets the clock to now (unix nanoseconds) and applies a portion of everything that is due. The
 // clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
-	s.entry = record.PortionUse{Order: s.Order}
+	s.entry = record.WorkBudgetUse{Order: s.Order}
 	s.pending.Avoids = false
 	s.offerTurns()
 	s.pending.Lag += max(now-s.Clock, 0) // until startDelayed has caught up

@@ -250,7 +250,7 @@ func (s *State) recordAbsent(t *record.Task) {
 	for i, im := range t.Options.Imports() {
 		absent := s.namespaces.Get(im.Name) == nil
 		t.Options.Sharing.Imports[i].Absent = absent
-		if absent != im.Absent || s.Level < since.Portions {
+		if absent != im.Absent || s.Level < since.WorkBudgets {
 			s.touch(t)
 		}
 	}

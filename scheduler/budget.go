@@ -10,26 +10,27 @@ import (
 
 // One event can concern all live tasks: a common deadline, a cancelled job, a corrected calendar. A
 // node must store all changes of a log entry together, and has no memory for a second copy of its
-// tasks. So from the level portions on, an entry does only one portion of each kind of change, and
-// leaves the other changes pending. NextDeadline asks for further entries, and Advance continues.
+// tasks. So from the level work budgets on, an entry does only one portion of each kind of change,
+// and leaves the other changes pending. NextDeadline asks for further entries, and Advance
+// continues.
 //
 // For example, 100,000 mails reach their deadline at noon. The first entry after noon fails 2,000
 // of them, and each later entry fails 2,000 more before it applies its own commands. If a mail
 // worker connects meanwhile, mustHold keeps the other mails from starting.
 //
 // The pending changes follow from the records, so a replica that loads its state in between
-// continues like the others. Changes of running tasks need no portions, because record/worker.go
-// limits their number. budget.go applies the same rule to the data of namespaces.
+// continues like the others. Changes of running tasks need no work budgets, because
+// record/worker.go limits their number. budget.go applies the same rule to the data of namespaces.
 
 // mayDo reports whether the current entry can go on with a background operation.
 func (s *State) mayDo(c record.BackgroundOp) bool {
-	return s.Level < since.Portions || (s.entry.Spent[c] < s.memory.Portion() && !s.pause.putsOff(c))
+	return s.Level < since.WorkBudgets || (s.entry.Spent[c] < s.memory.WorkBudget() && !s.pause.putsOff(c))
 }
 
 // mustHold reports whether a pending change keeps a task from starting. That change will either end
 // the task, or wake older tasks that must run before it.
 func (s *State) mustHold(t *record.Task) bool {
-	if s.Level < since.Portions {
+	if s.Level < since.WorkBudgets {
 		return false
 	}
 	isDoomed := t.Cancelling || s.isOverdue(t) || s.jobs.AwaitsSweep(t) || s.pending.CancellationOf(t) != nil
@@ -41,7 +42,7 @@ func (s *State) mustHold(t *record.Task) bool {
 // mustHold would keep such a task there for ever, and with it the tasks behind it. So
 // endEarlyCancellations ends these tasks when the level rises.
 func (s *State) endEarlyCancellations() {
-	if s.Level >= since.Portions {
+	if s.Level >= since.WorkBudgets {
 		waiting := s.live.Where(func(t *record.Task) bool { return t.Cancelling && t.State == record.Queued })
 		s.cancelled = append(s.cancelled, waiting...)
 	}
@@ -114,7 +115,7 @@ func (s *State) offerTurns() {
 // Load can find tasks that are first in their line and need no worker. loadTurns queues them, and
 // the next log entry carries them out.
 func (s *State) loadTurns() {
-	if s.Level < since.Portions {
+	if s.Level < since.WorkBudgets {
 		return
 	}
 	for _, n := range s.workerless {
@@ -128,10 +129,10 @@ func (s *State) loadTurns() {
 // and a cell that empties a variable moves the old value into an undo record. One log entry can
 // hold 256 forks of 5 MB, which would kill every node, and again at each restart.
 //
-// So from the level WeighedChanges on, Store counts the bytes that it writes or deletes,
-// and the entry charges them to a portion. Beyond the portion, a task without a worker stays first
-// in its line until a later entry, and a worker must repeat a heavy report. A change is atomic, so
-// an entry exceeds each portion by at most one change.
+// So from the level WeighedChanges on, Store counts the bytes that it writes or deletes, and the
+// entry charges them to a work budget. Beyond the budget, a task without a worker stays first in
+// its line until a later entry, and a worker must repeat a heavy report. A change is atomic, so an
+// entry exceeds each budget by at most one change.
 
 // spendBytes charges a background operation with the changes of namespaces since an earlier value
 // of ChangedBytes.
@@ -163,7 +164,7 @@ func (s *State) exceedsEntry(c *record.Complete, n *record.Namespace) bool {
 			add(s.namespaces.GetOrEmpty(a.Writes[i].Namespace), &a.Writes[i].Delta)
 		}
 	}
-	return removes || replaced > 2*own+s.memory.Portion()/record.LightPart
+	return removes || replaced > 2*own+s.memory.WorkBudget()/record.LightPart
 }
 
 // postponeReport asks the worker to repeat a report. The worker may have run the next tasks of the
@@ -242,8 +243,8 @@ func (s *State) removalsFit(a *record.Access) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// A command can meet a task whose change is still pending. Portions must not change an outcome, so
-// the command then makes that one change early. There are two such cases.
+// A command can meet a task whose change is still pending. Work budgets must not change an outcome,
+// so the command then makes that one change early. There are two such cases.
 //
 // A task with a unique key is past its deadline, but 100,000 others expire before it. A new task
 // with the same key would be dropped as its duplicate, and then neither would run.
@@ -270,7 +271,7 @@ func (s *State) makeWayFor(c *record.Submit) {
 // endIfDoomed ends a queued task that a later entry would end, and reports whether it did.
 func (s *State) endIfDoomed(t *record.Task) bool {
 	switch cancellation := s.pending.CancellationOf(t); {
-	case s.Level < since.Portions || t.State != record.Queued:
+	case s.Level < since.WorkBudgets || t.State != record.Queued:
 		return false
 	case cancellation != nil:
 		s.cancelCall(t, cancellation)

@@ -237,7 +237,8 @@ func (s *State) beginSides() {
 // namespace has sent to itself. A Drop can cancel those and all timers. A pending event describes each of them.
 // It stays in pending.cancelled until the last of its calls has ended.
 
-// fewCalls is the number of calls that a removal cancels even beyond the portion, so that ordinary objects leave no pending event.
+// fewCalls is the number of calls that a removal cancels even beyond the work budget, so that
+// ordinary objects leave no pending event.
 const fewCalls = 8
 
 // cancelCalls begins a cancellation, and returns the calls that later entries will end.

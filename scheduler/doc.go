@@ -70,7 +70,7 @@
 //	workerless, commits, heldBack  work that followUp does before the command ends
 //	extensible, cancelled          the same
 //	stopping                       the same, for jobs
-//	entry                          the portion that the current log entry has used, see budget.go
+//	entry                          the work budget that the current log entry has used, see budget.go
 //	pending, folding               the changes of many tasks that later entries continue
 //	effects, effectsTaken          the orders for the leader
 //	rec, dirtyTasks, encoder       the records, and the tasks that Settle must write to them
@@ -92,22 +92,22 @@
 //
 // The name of a file begins with its subject:
 //
-//	state, apply, command    the state, the way of a command to its rule, and the encoding of commands
-//	level, rules, lasting    feature levels, and the two tables below
-//	task, transaction, job   the work, from its submission to its end
-//	pipeline                 jobs that take their inputs from jobs
-//	steps, loopHistory       steps, loops and store intervals, and the output that loops keep
-//	worker, queue, schedule  the workers, the limits of queues, and tasks that recur
-//	namespace, deployment    the contexts, and the programs that they run
-//	ledger                   the receipts of namespaces, by which a script can start again
-//	blob, checkpoint         large values and files, and the saved progress of attempts
-//	access, receipt          rights, and the notes that make requests repeatable
-//	retention, observer      finished tasks, and the events for their index
-//	memory, full, portion    the limits of the nodes' memory, of their disks, and of one log entry
-//	calendar, starts         the two clocks, and the numbered starts of nodes
-//	refound, pause           restored farms
-//	lastbackup               the date of the last backup
-//	query, checkrecords      reading and verifying the state
+//	state, apply, command      the state, the way of a command to its rule, and the encoding of commands
+//	level, rules, lasting      feature levels, and the two tables below
+//	task, transaction, job     the work, from its submission to its end
+//	pipeline                   jobs that take their inputs from jobs
+//	steps, loopHistory         steps, loops and store intervals, and the output that loops keep
+//	worker, queue, schedule    the workers, the limits of queues, and tasks that recur
+//	namespace, deployment      the contexts, and the programs that they run
+//	ledger                     the receipts of namespaces, by which a script can start again
+//	blob, checkpoint           large values and files, and the saved progress of attempts
+//	access, receipt            rights, and the notes that make requests repeatable
+//	retention, observer        finished tasks, and the events for their index
+//	memory, full, work budget  the limits of the nodes' memory, of their disks, and of one log entry
+//	calendar, starts           the two clocks, and the numbered starts of nodes
+//	refound, pause             restored farms
+//	lastbackup                 the date of the last backup
+//	query, checkrecords        reading and verifying the state
 //
 // # Tables
 //

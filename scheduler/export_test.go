@@ -37,8 +37,8 @@ var (
 	UploadOf      = uploadOf
 	WorkOptions   = workOptions
 
-	DescribeEffect = describe
-	UseUpPortions  = (*State).useUpPortions
+	DescribeEffect   = describe
+	UseUpWorkBudgets = (*State).useUpWorkBudgets
 )
 
 // StepOf returns the ID of the step or loop to which a task belongs, or "".
@@ -49,8 +49,8 @@ func StepOf(t *record.Task) string {
 	return t.Link().ID
 }
 
-// MemoryForSmallPortions is the greatest limit with which each portion has one task.
-const MemoryForSmallPortions = active.PortionPart * (record.TaskMemory - 1)
+// MemoryForSmallWorkBudgets is the greatest limit with which each work budget has one task.
+const MemoryForSmallWorkBudgets = active.WorkBudgetPart * (record.TaskMemory - 1)
 
 // CheckInvariants compares all redundant data of a state.
 func CheckInvariants(s *State) error {

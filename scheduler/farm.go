@@ -85,7 +85,7 @@ func (s *State) moveDates(t *record.Task, by int64) {
 		}
 		t.Options.At = max(t.Options.At+by, 1)
 		t.NotBefore = t.Options.At
-		if s.Level >= since.Portions { // it must count as delayed until a portion starts it
+		if s.Level >= since.WorkBudgets { // it must count as delayed until a portion starts it
 			t.NotBefore = max(t.NotBefore, s.due()+1)
 		}
 		if delayed {

@@ -153,7 +153,7 @@ func (h *history) begin() {
 		}
 	}
 	if h.uses("small portions", 2) {
-		h.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
+		h.do(&SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n1"})
 	}
 }
 
@@ -234,7 +234,7 @@ func (h *history) nextEntry() {
 	for _, r := range h.replicas {
 		r.state.Advance(h.now)
 		if isBusy {
-			UseUpPortions(r.state)
+			UseUpWorkBudgets(r.state)
 		}
 	}
 	h.follow(entryBegins, Result{Code: OK})

@@ -98,7 +98,7 @@ func meetsRunningLoop(h *history, e *event) bool {
 		if x.State != Running {
 			return false
 		}
-		if c, reports := e.command.(*Complete); reports && h.s.Memory().Max == MemoryForSmallPortions {
+		if c, reports := e.command.(*Complete); reports && h.s.Memory().Max == MemoryForSmallWorkBudgets {
 			if len(c.Delta.Put) > 0 && strings.HasPrefix(c.Task, x.ID+"/") { // the copies for readers can fill the entry
 				return true
 			}

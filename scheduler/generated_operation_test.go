@@ -28,7 +28,7 @@ var operationSubject = subject{
 	},
 }
 
-// limitMemory also makes the portions small.
+// limitMemory also makes the work budgets small.
 func (h *history) limitMemory() bool {
 	return h.send("", &SetMemory{Bytes: oneOf[uint64](h, "bytes", 0, 8000, 20_000, 20_000, 60_000, 200_000), Node: "n1"})
 }

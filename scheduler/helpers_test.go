@@ -106,7 +106,7 @@ type traffic struct {
 	oldCancels map[string]bool // jobs that it has cancelled below SpanlessFailures
 
 	nodes   bool // includes full disks and starts of nodes
-	starves bool // commands often find the portions of their entry used up
+	starves bool // commands often find the work budgets of their entry used up
 
 	reads  map[record.AttemptRef][]record.ContentVersion // of running transactions; nil without transactions, see share
 	series bool                                          // see shareInSeries

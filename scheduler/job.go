@@ -86,7 +86,7 @@ func (s *State) cancelJob(c *record.CancelJob) record.Result {
 	}
 	s.markCancelled(j)
 	forgetFailures(s.rec, j) // the limit is no longer the reason for the end
-	if s.Level >= since.Portions {
+	if s.Level >= since.WorkBudgets {
 		j.Stop.SweepFrom = 1
 		s.sweep(j)
 	} else {

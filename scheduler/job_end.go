@@ -177,7 +177,7 @@ func (s *State) sweep(j *record.Job) {
 	for _, t := range list {
 		s.cancelTask(t)
 	}
-	if more && s.Level >= since.Portions {
+	if more && s.Level >= since.WorkBudgets {
 		for _, t := range s.runningWhere(func(t *record.Task) bool { return t.Job == j.ID && !t.Cancelling && j.CutsOff(t) }) {
 			s.cancelTask(t)
 		}

@@ -185,8 +185,9 @@ func (s *State) createParts(x *loops.Step) {
 	}
 }
 
-// createPart creates a part, and charges it to the portion of this log entry. It charges the code
-// separately, because each part stores a copy, and the footprint of a task leaves out large code.
+// createPart creates a part, and charges it to the work budget of this log entry. It charges the
+// code separately, because each part stores a copy, and the footprint of a task leaves out large
+// code.
 func (s *State) createPart(x *loops.Step, part *record.Submit) {
 	s.entry.Spend(record.Stepping, s.createTask(part, nil, x.By))
 	s.entry.Spent[record.Stepping] += uint64(len(part.Body))

@@ -291,7 +291,7 @@ func (s *State) acceptStore(x *loops.Step, t *record.Task, c *record.Complete) {
 func (s *State) advanceCommit(x *loops.Step) {
 	h := &x.StoreInterval
 	if s.mayDo(record.Reporting) {
-		s.applyStaged(x, loops.StorePortions*s.memory.Portion())
+		s.applyStaged(x, loops.StorePortions*s.memory.WorkBudget())
 	}
 	if h.Cursor < uint64(len(x.Group)) {
 		return

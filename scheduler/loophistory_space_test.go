@@ -174,9 +174,9 @@ func TestRemovalOfALoopFreesItsFiles(t *testing.T) {
 
 func TestLastPartsWithFilesGoInPortions(t *testing.T) {
 	s := filmScene{newLoopHistoryScene(t, since.YieldingFiles, 1, len(trio))}
-	portion := s.smallPortion()
+	workBudget := s.smallWorkBudget()
 	for _, name := range trio {
-		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, 2*portion)}, name))
+		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, 2*workBudget)}, name))
 		s.wait(1)
 	}
 	s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})

@@ -33,9 +33,9 @@ func (s *scene) restorePaused() {
 	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 9, Slots: 8, Has: []string{"level:9"}})
 }
 
-// usePortionsOfOneTask lets each entry change one task in each background operation.
-func (s *State) usePortionsOfOneTask() {
-	s.Step(&record.SetMemory{Bytes: active.PortionPart * (record.TaskMemory - 1), Node: "n1"})
+// useWorkBudgetsOfOneTask lets each entry change one task in each background operation.
+func (s *State) useWorkBudgetsOfOneTask() {
+	s.Step(&record.SetMemory{Bytes: active.WorkBudgetPart * (record.TaskMemory - 1), Node: "n1"})
 }
 
 // catchUp applies the entries that the leader would propose at once, and returns their number. It
@@ -73,7 +73,7 @@ func randomBackup(t *rapid.T) (g *traffic, next func() record.Command) {
 	kind := rapid.IntRange(0, 4).Draw(t, "traffic")
 	if kind > 1 {
 		s.Step(&record.RaiseLevel{Level: since.RecordedSteps})
-		s.usePortionsOfOneTask()
+		s.useWorkBudgetsOfOneTask()
 	}
 	switch kind {
 	case 1, 2:
@@ -84,7 +84,7 @@ func randomBackup(t *rapid.T) (g *traffic, next func() record.Command) {
 	for range rapid.IntRange(20, 150).Draw(t, "length") {
 		s.Advance(g.advance())
 		if kind > 1 && g.one(2) {
-			s.useUpPortions()
+			s.useUpWorkBudgets()
 		}
 		s.Step(next())
 	}
@@ -140,7 +140,7 @@ func TestCommandsInAPause(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g, next := randomBackup(t)
 		s := restoreAt(t, g.s.settled(), g.s.Today()+record.Second, true)
-		s.usePortionsOfOneTask()
+		s.useWorkBudgetsOfOneTask()
 		g.s, g.now = s, s.Clock
 		twins := []*twin{s.twin()}
 		for i := range 80 {
@@ -225,7 +225,7 @@ func TestRemovalsInAPause(t *testing.T) {
 	s.submit("dependent", "", record.Timing{After: []string{"j.0"}, AfterWhen: record.AllFinished})
 	s.do(loopOf(2, false))
 	s.restorePaused()
-	s.state.usePortionsOfOneTask()
+	s.state.useWorkBudgetsOfOneTask()
 	removeInPortions := func(c record.Command) {
 		t.Helper()
 		s.wait(record.Second)
@@ -258,7 +258,7 @@ func TestRemovalOfTheBackupWaitsForARequest(t *testing.T) {
 	for i := range 20 {
 		s.do(&record.Submit{ID: fmt.Sprint("j.", i), Job: "j", Kind: record.Run, Delay: record.Second})
 	}
-	s.state.usePortionsOfOneTask()
+	s.state.useWorkBudgetsOfOneTask()
 	s.do(&record.CancelJob{ID: "j"})
 	s.restorePaused()
 	s.wait(record.Second)
@@ -271,7 +271,7 @@ func TestRemovalOfTheBackupWaitsForARequest(t *testing.T) {
 func TestLoopRestsInAPause(t *testing.T) {
 	s := newStepScene(t)
 	s.do(loopOf(2, false))
-	s.state.useUpPortions() // so that the second round has no parts yet
+	s.state.useUpWorkBudgets() // so that the second round has no parts yet
 	for _, part := range s.heads() {
 		s.do(s.logReport(part.ID))
 	}

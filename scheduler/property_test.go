@@ -377,7 +377,7 @@ func step(t *rapid.T, g *traffic, next func() record.Command, h *history, twins 
 	began, blocked := len(s.effects), s.blockedContentVersions()
 	starved := g.starves && g.one(2)
 	if starved {
-		s.useUpPortions()
+		s.useUpWorkBudgets()
 	}
 	c := next()
 	encoded := c.AppendTo(nil)
@@ -402,7 +402,7 @@ func step(t *rapid.T, g *traffic, next func() record.Command, h *history, twins 
 		}
 		w.state.Advance(now)
 		if starved {
-			w.state.useUpPortions()
+			w.state.useUpWorkBudgets()
 		}
 		if other := w.state.Step(again); other != r {
 			t.Fatalf("%s: the twin answers %+v", text, other)

@@ -60,7 +60,7 @@ type State struct {
 	stopping   []*record.Job       // jobs that may have to cancel tasks, see sweep
 
 	// Work that can take several log entries, see budget.go.
-	entry   record.PortionUse
+	entry   record.WorkBudgetUse
 	pending active.PendingChanges
 
 	// Jobs.
@@ -389,7 +389,7 @@ func (s *State) loadCandidates(live []*record.Task) {
 	for _, t := range live {
 		isFirst := t.State == record.Queued && len(t.Places) > 0 && t.BehindIn() == nil
 		switch {
-		case isFirst && s.Level >= since.Portions && t.NeedsClaim(s.Level): // only a log entry may change it
+		case isFirst && s.Level >= since.WorkBudgets && t.NeedsClaim(s.Level): // only a log entry may change it
 			s.pending.Turns = append(s.pending.Turns, t)
 		case isFirst:
 			s.enqueueIfFirst(t)

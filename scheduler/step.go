@@ -10,7 +10,7 @@ import (
 func (s *State) wakeSteps() {
 	l := &s.steps
 	var bytes uint64
-	for len(l.ByWake) > 0 && l.ByWake[0].Step.Wake <= s.Clock && bytes < s.memory.Portion() {
+	for len(l.ByWake) > 0 && l.ByWake[0].Step.Wake <= s.Clock && bytes < s.memory.WorkBudget() {
 		x := l.ByWake[0].Step
 		bytes += x.Counted
 		l.SetWake(x, 0)

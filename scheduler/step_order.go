@@ -268,7 +268,7 @@ func (s *State) follow(t *record.Task, place uint64) {
 }
 
 // releaseDeferredTask lets the first deferred task for a line enter its lines, if it has its turn.
-// Beyond the portion, it leaves that to a later entry.
+// Beyond the work budget, it leaves that to a later entry.
 func (s *State) releaseDeferredTask(name string) {
 	list := s.deferredTasks.ByLine[name]
 	if len(list) == 0 || s.mustFollow(list[0], list[0].Sending().Place) {

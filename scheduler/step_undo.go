@@ -144,7 +144,7 @@ func (s *State) endTasksOf(x *loops.Step) {
 		if len(failed) > 0 {
 			continue
 		}
-		if !x.Undone && !s.retention.ForgetPartsWithFiles(x, &s.entry, s.memory.Portion(), s.moment()) {
+		if !x.Undone && !s.retention.ForgetPartsWithFiles(x, &s.entry, s.memory.WorkBudget(), s.moment()) {
 			return
 		}
 		x.Ending, x.Failed, x.ResumeFrom = false, 0, 0

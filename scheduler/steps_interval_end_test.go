@@ -458,7 +458,7 @@ func TestWorkingCopyCountsBeforeItsStoreHasATask(t *testing.T) {
 		s.beginInRound(5)
 		s.drain("w")
 		s.runIn("c0", "c1", "c2", "c0", "c1")
-		s.state.useUpPortions()
+		s.state.useUpWorkBudgets()
 		s.runIn("c2")
 		if x := s.loop(); !x.Storing || x.Cells > 0 || s.unstoredOn("w") != len(trio) {
 			t.Errorf("the worker has %d drafts, and the loop is %+v", s.unstoredOn("w"), x)

@@ -87,7 +87,7 @@ func TestLossLeavesNoResultOfADroppedRound(t *testing.T) {
 func TestLostStoreIntervalIsDroppedInPortions(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
-		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n"})
 		s.nextEntry()
 		s.loseWorkingCopy()
 		for left := len(trio) - 1; left >= 0; left-- {
@@ -110,7 +110,7 @@ func TestLossBeforeAMemberExists(t *testing.T) {
 		s.do(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(8))})
 		s.do(loop)
 		s.do(s.logReport(s.state.Head("c0").ID))
-		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n"})
 		s.nextEntry()
 		c := s.logReport(s.state.Head("empty").ID)
 		c.Delta = record.Delta{}
@@ -126,7 +126,7 @@ func TestLossBeforeAMemberExists(t *testing.T) {
 func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
-		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n"})
 		s.loseWorkingCopy()
 		s.reload()
 		s.do(&record.SetMemory{})
@@ -145,7 +145,7 @@ func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 func TestReportedWorkingCopiesAreDroppedInPortions(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
-		large := logDelta(strings.Repeat("x", s.smallPortion()))
+		large := logDelta(strings.Repeat("x", s.smallWorkBudget()))
 		s.runToStore()
 		for _, name := range []string{"c1", "c2"} {
 			c := s.reportIn(name)
@@ -164,7 +164,7 @@ func TestReportedWorkingCopiesAreDroppedInPortions(t *testing.T) {
 func TestLoopFailsOnlyWhenItsStoreIntervalIsDropped(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
-		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n"})
 		s.runIn("c0", "c1")
 		s.do(asFailure(s.reportIn("c2")))
 		s.wantRounds(record.Running, 1)
@@ -276,7 +276,7 @@ func TestLossesChangeNoResult(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		s := newStoreIntervalScene(t)
 		if seed%2 == 0 {
-			s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
+			s.do(&record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n1"})
 		}
 		s.do(intervalLoop(rounds, false))
 		for i := 0; s.loop().State == record.Running; i++ {

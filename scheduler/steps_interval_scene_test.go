@@ -231,7 +231,7 @@ func (s *storeIntervalScene) runUntil(holds func(*record.StepInfo) bool) {
 	s.t.Fatalf("the loop does not come to rest: %+v", s.loop())
 }
 
-// nextEntry begins a log entry, which has new portions.
+// nextEntry begins a log entry, which has new work budgets.
 func (s *storeIntervalScene) nextEntry() { s.wait(0) }
 
 func (s *storeIntervalScene) runToRound(round uint64) {
@@ -254,7 +254,7 @@ func (s *storeIntervalScene) runToEnd() {
 // reports as many bytes as one entry applies.
 func (s *storeIntervalScene) runToHalfAppliedStore() {
 	s.t.Helper()
-	large := record.Item{Key: "v/state", Value: make([]byte, loops.StorePortions*s.smallPortion())}
+	large := record.Item{Key: "v/state", Value: make([]byte, loops.StorePortions*s.smallWorkBudget())}
 	s.runToStore()
 	for _, name := range trio {
 		c := s.reportIn(name)

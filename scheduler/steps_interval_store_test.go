@@ -96,7 +96,7 @@ func TestLoopThatIsRemovedDuringAStoreFreesItsChunks(t *testing.T) {
 		s.runToStore()
 		s.runIn("c0")
 		s.storeLargeValue("c2", "large")
-		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n"})
 		s.do(&record.WorkerLost{Worker: "w", Incarnation: s.incarnation, Cause: "no heartbeat"})
 		s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
 		s.runToEnd()
@@ -201,7 +201,7 @@ func TestObserverSeesTheReportOfAStore(t *testing.T) {
 func TestTasksOfAStoreComeInPortions(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.beginInRound(9)
-		s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n"})
 		s.runToStore()
 		for want := 1; want <= len(trio); want++ {
 			if got := s.loop().Cells; got != want {

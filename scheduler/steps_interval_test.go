@@ -153,7 +153,7 @@ func TestStopBetweenTwoRoundsKeepsTheStoreInterval(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(4)
 		s.runIn("c0", "c1", "c2", "c0", "c1")
-		s.state.useUpPortions()
+		s.state.useUpWorkBudgets()
 		s.runIn("c2")
 		s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 		s.runToEnd()

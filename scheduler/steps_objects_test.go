@@ -116,7 +116,7 @@ func TestOwnRemovalIsTheWorkOfItsLoop(t *testing.T) {
 
 func TestOwnRemovalInPortionsFailsNoLoop(t *testing.T) {
 	s, part := newBankWithLoop(t)
-	s.want(record.OK, "", &record.SetMemory{Bytes: 32 << 10 * active.PortionPart, Node: "n"})
+	s.want(record.OK, "", &record.SetMemory{Bytes: 32 << 10 * active.WorkBudgetPart, Node: "n"})
 	c := record.Complete{Status: record.Success, Removes: true}
 	for i := range 100 {
 		c.Submits = append(c.Submits, methodCall(fmt.Sprint(part, "/", i), "acct-1", "A.Tick", ""))

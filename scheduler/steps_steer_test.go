@@ -285,8 +285,8 @@ func TestResumedRoundClosesItsGateInABusyEntry(t *testing.T) {
 	s.do(ordinaryRounds(9, false))
 	s.failInRound(3)
 	s.runToEnd()
-	s.do(&record.SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
-	s.state.Step(ordinaryRounds(9, true)) // the new part uses up the portion
+	s.do(&record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n1"})
+	s.state.Step(ordinaryRounds(9, true)) // the new part uses up the work budget
 	d := record.Delta{Put: []record.Item{{Key: "v/rate", Value: []byte("2")}}}
 	s.state.Step(&record.Submit{ID: "set", Namespace: "c0", Kind: record.Patch, Body: d.Encode()})
 	s.wantState("set", record.Queued)

@@ -153,7 +153,8 @@ func (s *scene) roundReport(t *record.Task) *record.Complete {
 	return s.logReport(t.ID, map[int][]string{1: trio, 3: trio[:1]}[len(t.Body)]...)
 }
 
-// Failures, stops, small portions and restarts change neither the result nor the state of a replica.
+// Failures, stops, small work budgets and restarts change neither the result nor the state of a
+// replica.
 func TestBrokenLoopEqualsUnbrokenOne(t *testing.T) {
 	const (
 		rounds         = 3

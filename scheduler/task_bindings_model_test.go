@@ -182,7 +182,7 @@ func (m *bindingModel) step() {
 	m.both(func(s *State) {
 		s.Advance(s.Clock + passed)
 		if starves {
-			s.useUpPortions()
+			s.useUpWorkBudgets()
 		}
 	})
 	id := m.ids[len(m.ids)-1-m.rnd.IntN(min(len(m.ids), 20))]

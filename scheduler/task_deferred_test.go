@@ -106,7 +106,7 @@ func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 				if !raisesLate {
 					s.do(&record.RaiseLevel{Level: since.OrderedMessages})
 				}
-				s.smallPortion()
+				s.smallWorkBudget()
 				s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 				s.part("a", 0)
 				s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, messages)...))

@@ -60,7 +60,7 @@ func (s *State) startDelayed() {
 	if s.pending.Redating.By != 0 { // the heap has times of two calendars
 		return
 	}
-	if limit := int(s.memory.Portion()); s.Level < since.Portions || s.delayed.DueBytes(0, s.Clock, limit) <= limit {
+	if limit := int(s.memory.WorkBudget()); s.Level < since.WorkBudgets || s.delayed.DueBytes(0, s.Clock, limit) <= limit {
 		s.pending.Lag = 0
 	}
 	for t := s.delayed.First(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.First() {
@@ -260,8 +260,8 @@ func (s *State) stopWaiting(t *record.Task) {
 	s.deferredTasks.LeaveRoute(t)
 }
 
-// updateDependents tells the tasks that have waited for another one of its end, in the order of their submission. Beyond the
-// portion, it leaves that to a later entry.
+// updateDependents tells the tasks that have waited for another one of its end, in the order of
+// their submission. Beyond the work budget, it leaves that to a later entry.
 func (s *State) updateDependents(end active.PendingEvent) {
 	if !s.mayDo(record.Informing) {
 		s.pending.Ended.Push(end)

@@ -40,7 +40,7 @@ func checkReserved(s *State, t *record.Task) error {
 	for _, n := range t.Places {
 		i, imported := t.FindImport(n.Name)
 		reserved := imported && (t.IsHandler() || !t.Options.Imports()[i].Written)
-		if reserved && s.queueState(queue).Paused && s.memory.Portion() == active.MaxPortion { // beyond a portion, tasks step aside at their turn
+		if reserved && s.queueState(queue).Paused && s.memory.WorkBudget() == active.MaxWorkBudget { // beyond a work budget, tasks step aside at their turn
 			return fmt.Errorf("task %s of a paused queue has reserved %s", t.ID, n.Name)
 		}
 		if reserved && t.BehindIn() == nil && !s.canStart(t) {

@@ -246,7 +246,7 @@ func (s *State) rerun(t *record.Task, c *record.Complete, by string) {
 }
 
 // wake queues the blocked tasks of a namespace that has changed. Of those with the same guard it
-// queues only the oldest. Beyond the portion, it leaves that to a later entry.
+// queues only the oldest. Beyond the work budget, it leaves that to a later entry.
 func (s *State) wake(name string) {
 	if !s.mayDo(record.Waking) {
 		if !s.pending.Changed.Has(name) {
@@ -367,8 +367,9 @@ func (s *State) endClaimsBehind(n *record.Namespace, at int) {
 	}
 }
 
-// reviewClaims follows a change of the limits of the tasks that it selects. All those with reserved places step aside, and
-// return as far as their new limits allow. Beyond the portion, a task without a claim steps aside only at its turn.
+// reviewClaims follows a change of the limits of the tasks that it selects. All those with reserved
+// places step aside, and return as far as their new limits allow. Beyond the work budget, a task
+// without a claim steps aside only at its turn.
 func (s *State) reviewClaims(selects func(*record.Task) bool) {
 	affected := func(t *record.Task) bool {
 		waitsInLine := len(t.Places) > 0 && t.State == record.Queued

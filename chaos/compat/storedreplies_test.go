@@ -43,7 +43,7 @@ func TestStoredRepliesInABackup(t *testing.T) {
 func checkStoredShop(t *testing.T, stopped *dev, start func(*testing.T) *dev) {
 	t.Run("on the same day", func(t *testing.T) {
 		farm := start(t)
-		checkStoredPortions(t, farm)
+		checkStoredWorkBudgets(t, farm)
 		checkStoredCalls(t, farm)
 		checkStoredReplies(t, farm)
 		checkStoredNamedTimers(t, farm)
@@ -84,9 +84,9 @@ func printsForWeb(what, want string, command ...string) step {
 	return step{what: what, token: "web", command: command, want: want}
 }
 
-// checkStoredPortions checks that the farm finishes the two changes of many tasks: the failure of
-// the dependents of a cancelled task, and the end of the timers of a removed object.
-func checkStoredPortions(t *testing.T, farm *dev) {
+// checkStoredWorkBudgets checks that the farm finishes the two changes of many tasks: the failure
+// of the dependents of a cancelled task, and the end of the timers of a removed object.
+func checkStoredWorkBudgets(t *testing.T, farm *dev) {
 	const count = 10_000
 	farm.awaitListed(t, "state", strings.Repeat("failed ", count), "--queue", "gated")
 	timers := strings.Repeat("cancelled ", count) + "succeeded"

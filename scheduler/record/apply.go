@@ -133,7 +133,7 @@ func (x Scope) AppendKey(b []byte) []byte {
 }
 
 // BackgroundOp is a kind of change that one event can cause in any number of tasks. Each background
-// operation has its own portion, so that a million expiring tasks do not delay a timer.
+// operation has its own work budget, so that a million expiring tasks do not delay a timer.
 type BackgroundOp int
 
 const (
@@ -155,15 +155,16 @@ const (
 	backgroundOps
 )
 
-// PortionUse counts the bytes that the current log entry has changed in each background operation.
-type PortionUse struct {
+// WorkBudgetUse counts the bytes that the current log entry has changed in each background
+// operation.
+type WorkBudgetUse struct {
 	Spent [backgroundOps]uint64
 	Order uint64 // Counters.Order before the entry
 }
 
-// Spend counts a task for the portion of a background operation. A step that resumes a failed task
-// stores its outcome again.
-func (u *PortionUse) Spend(c BackgroundOp, t *Task) {
+// Spend counts a task for the work budget of a background operation. A step that resumes a failed
+// task stores its outcome again.
+func (u *WorkBudgetUse) Spend(c BackgroundOp, t *Task) {
 	u.Spent[c] += uint64(t.Footprint())
 	if c == Stepping {
 		u.Spent[c] += uint64(len(t.Outcome))
@@ -173,8 +174,8 @@ func (u *PortionUse) Spend(c BackgroundOp, t *Task) {
 const (
 	RecordBytes = 256 // the cost of a changed record in a node, besides its value
 
-	// LightPart divides the portion to give the bytes that any report may replace beyond twice its
-	// own size. An entry has at most so many commands.
+	// LightPart divides the work budget to give the bytes that any report may replace beyond twice
+	// its own size. An entry has at most so many commands.
 	LightPart = 2048
 
 	StoredCopies = 3         // of each record in a node, until the record is on disk

@@ -180,7 +180,7 @@ func (j *Job) holdsFold(level uint64) bool {
 
 // DropsResults reports whether stopFolding has left some waiting results to later entries.
 func (j *Job) DropsResults(level uint64) bool {
-	return level >= since.Portions && j.Cancelled && j.Waiting > 0
+	return level >= since.WorkBudgets && j.Cancelled && j.Waiting > 0
 }
 
 // FoldTasks returns the number of fold tasks that are not final.

@@ -69,7 +69,7 @@ type Finding struct {
 	Skip, Awaits string
 	Sum          chunk.Hash // of the products, if the task has a fingerprint
 	Facts        StageFacts
-	Cost         uint64 // for the portion of the log entry
+	Cost         uint64 // for the work budget of the log entry
 }
 
 // EnterWith lets the first input of a task keep its place in the queue from stage to stage. So it passes all stages before

@@ -19,7 +19,7 @@ const (
 )
 
 // MaxBroadcast replaces MaxSubmits from the level broadcasts on. So many small tasks are about one
-// portion, and MaxSubmitBytes still limits their bodies.
+// work budget, and MaxSubmitBytes still limits their bodies.
 const MaxBroadcast = 2000
 
 // SubmitLimit returns the greatest number of submissions in one report.

@@ -95,8 +95,9 @@ import (
 //     namespace while another one is first in its line. A running task builds on the changes of those
 //     before it, so revoking a task also revokes those behind it.
 //  5. No candidate is left that could start, unless the disks are full. The end of a task can
-//     release any number of others, so finish only records that work. assignReady does it in a loop, at the end
-//     of Step and Advance. Beyond a portion, later entries continue, and the affected tasks wait (scheduler/budget.go).
+//     release any number of others, so finish only records that work. assignReady does it in a
+//     loop, at the end of Step and Advance. Beyond a work budget, later entries continue, and the
+//     affected tasks wait (scheduler/budget.go).
 //  6. The place of a task follows from the records. loadTask finds it again, so a replica that has just
 //     loaded its state decides like one that has applied the whole log.
 //

@@ -258,8 +258,9 @@ const (
 	// record/deployment.go and scheduler/subtask.go.
 	Deployments = 7
 
-	// Portions is the level from which a log entry changes only a limited number of tasks. See scheduler/budget.go.
-	Portions = 8
+	// WorkBudgets is the level from which a log entry changes only a limited number of tasks. See
+	// scheduler/budget.go.
+	WorkBudgets = 8
 	// BoundedAdvance is the level from which the attempts that a worker gets in advance have a limit in bytes. See record/worker.go.
 	BoundedAdvance = 8
 	// FinalAnswers is the level from which tokens can have the role call, and from which a call records how its caller hears of
@@ -324,7 +325,8 @@ const (
 	// OwnStocks is the level from which each deployment has its own backlog, stocks have their own
 	// limit, and free memory ends a wait for it. See scheduler/memory_backlog.go and scheduler/memory_backlog.go.
 	OwnStocks = 9
-	// WeighedChanges is the level from which portions count the bytes of namespaces. See scheduler/budget.go.
+	// WeighedChanges is the level from which work budgets count the bytes of namespaces. See
+	// scheduler/budget.go.
 	WeighedChanges = 9
 	// DistinctFolds is the level from which the fold tasks of two tasks with one ID stay apart. See active/job.go.
 	DistinctFolds = 9

@@ -208,7 +208,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		return c.commitToPipelines(index, now, cmds)
 	}
 	c.checkPatience() // before the entry too, because it may end a wait that was too long
-	portion := portionOf(c.state.Memory())
+	workBudget := workBudgetOf(c.state.Memory())
 	var restarted *reloadedState
 	if c.w.plan.steps && index%reloadEvery == 0 {
 		restarted = c.reloaded()
@@ -224,7 +224,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
 		r := c.state.Step(sent)
-		portion = max(portion, portionOf(c.state.Memory()))
+		workBudget = max(workBudget, workBudgetOf(c.state.Memory()))
 		c.results = appendResult(c.results, &r)
 		c.followOperator(cmd, r)
 		c.checkStep(cmd, r, before)
@@ -242,7 +242,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	if c.w.operator != nil {
 		c.w.operator.index.Applied(c.state)
 	}
-	c.checkEntryBytes(len(data), len(cmds), portion)
+	c.checkEntryBytes(len(data), len(cmds), workBudget)
 	if restarted != nil {
 		c.compareReloaded(restarted, cmds)
 	}

@@ -14,8 +14,8 @@
 // jobs, which fail, are cancelled, retried, edited and removed, and expire. An event can wait for a
 // superstep of a loop (moments.go), so tests can let each planned end meet each superstep. In the
 // first three kinds an operator follows the advice in the status, in refusals and in remarks. A
-// third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and
-// portions. Each farm begins at the feature level of the last release, and most rise to the newest
+// third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and work
+// budgets. Each farm begins at the feature level of the last release, and most rise to the newest
 // level.
 //
 // # Real code and models
@@ -111,7 +111,7 @@
 //	                wants it; a removal or a restore names the open requests
 //	owner           a full farm refuses a large backlog, and stops no queue, handler or deployment without one
 //	release         while memory is free, the tasks that wait for it run again
-//	portion         the bytes that an entry writes and deletes stay within its portions
+//	work budget     the bytes that an entry writes and deletes stay within its work budgets
 //	halo            no message of a step runs in a member before its part, unless that has failed or its client has
 //	                given up; farm warns of exactly these members
 //	adopt           a step takes no task of another step, even if their IDs extend one another

@@ -68,7 +68,7 @@ func (c *checker) checkHeld() {
 			continue
 		}
 		isBehind := slices.ContainsFunc(t.QueuedIn(), func(other string) bool { return c.state.Head(other) != t })
-		if isBehind && c.state.Memory().Max > 0 { // beyond a portion, it steps aside only at its turn
+		if isBehind && c.state.Memory().Max > 0 { // beyond a work budget, it steps aside only at its turn
 			continue
 		}
 		if k := c.tasks[t.ID]; k != nil && k.reserves(name) && c.queues.of(k.queue).paused {

@@ -13,8 +13,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file gives every third farm so little memory that twenty mails fill it, and that a portion
-// has one task. All other events of such a plan then meet refusals, waits and pending changes.
+// This file gives every third farm so little memory that twenty mails fill it, and that a work
+// budget has one task. All other events of such a plan then meet refusals, waits and pending
+// changes.
 
 // Verbs of events about memory.
 const (
@@ -244,7 +245,7 @@ func (c *checker) advance(now int64) {
 	case now/second > c.clock/second:
 		c.idleSeconds++
 	}
-	if c.idleSeconds > 3 { // a portion can go to a task whose wait has timed out
+	if c.idleSeconds > 3 { // a work budget can go to a task whose wait has timed out
 		c.w.fail("release", "%d tasks go on waiting for memory that is free", waits)
 	}
 }

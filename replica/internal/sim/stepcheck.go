@@ -187,8 +187,8 @@ func (c *checker) addStepMessages(k *expectedTask) {
 	}
 }
 
-// findStepTasks finds the tasks that farm has created or resumed by itself. Portions decide when
-// that happens, so the model only checks that it was permitted.
+// findStepTasks finds the tasks that farm has created or resumed by itself. Work budgets decide
+// when that happens, so the model only checks that it was permitted.
 func (c *checker) findStepTasks() {
 	for _, x := range c.allSteps {
 		for _, k := range x.failures() {

@@ -10,18 +10,18 @@ import (
 	"farm/scheduler/since"
 )
 
-// A portion is measured like the account of memory.
+// A work budget is measured like the account of memory.
 const (
-	MaxPortion  = 4 << 20
-	PortionPart = 64 // divides the limit of the account to give the portion of smaller nodes
+	MaxWorkBudget  = 4 << 20
+	WorkBudgetPart = 64 // divides the limit of the account to give the work budget of smaller nodes
 )
 
-// Portion returns the bytes after which an entry stops a background operation.
-func (m *MemoryAccount) Portion() uint64 {
+// WorkBudget returns the bytes after which an entry stops a background operation.
+func (m *MemoryAccount) WorkBudget() uint64 {
 	if m.Limit.Bytes == 0 {
-		return MaxPortion
+		return MaxWorkBudget
 	}
-	return min(m.Limit.Bytes/PortionPart+1, MaxPortion)
+	return min(m.Limit.Bytes/WorkBudgetPart+1, MaxWorkBudget)
 }
 
 // NodeMemory returns all the memory of the smallest node. It inverts the rule by which the leader
@@ -34,10 +34,11 @@ func (m *MemoryAccount) NodeMemory(level uint64) uint64 {
 	return 2*limit + min(3*limit, 448<<20)
 }
 
-// PendingChanges has the unfinished changes that the records of the tasks do not show, see scheduler/budget.go. For
-// example, a task ends after its entry has used up the portion for dependents. Their records still
-// name it as unfinished, so a replica that restarts now would let them wait for ever. The end is
-// therefore stored as a pending event, until a later entry passes it on.
+// PendingChanges has the unfinished changes that the records of the tasks do not show, see
+// scheduler/budget.go. For example, a task ends after its entry has used up the work budget for
+// dependents. Their records still name it as unfinished, so a replica that restarts now would let
+// them wait for ever. The end is therefore stored as a pending event, until a later entry passes it
+// on.
 //
 // These records exist only while changes are pending:
 //

@@ -370,7 +370,7 @@ const EffectsPrefix = "Sr/"
 
 // maxBufferedBytes limits the effects of one store interval, because one log entry applies them
 // all.
-const maxBufferedBytes = StorePortions * active.MaxPortion
+const maxBufferedBytes = StorePortions * active.MaxWorkBudget
 
 func readBufferedEffects(r *wire.Reader) record.BufferedEffects {
 	return record.BufferedEffects{Count: r.Uint(), Bytes: r.Uint()}

@@ -135,7 +135,7 @@ func (r FileReclaimer) remove(b YieldingBundle) {
 
 // ForgetPartsWithFiles removes a portion of the parts that would keep the last files of a removed loop.
 // It reports whether it has finished.
-func (r *Store) ForgetPartsWithFiles(x *loops.Step, entry *record.PortionUse, portion uint64, at record.Moment) bool {
+func (r *Store) ForgetPartsWithFiles(x *loops.Step, entry *record.WorkBudgetUse, workBudget uint64, at record.Moment) bool {
 	if at.Level < since.YieldingFiles {
 		return true
 	}
@@ -145,7 +145,7 @@ func (r *Store) ForgetPartsWithFiles(x *loops.Step, entry *record.PortionUse, po
 			if t == nil || r.Needed(t.ID, at) {
 				continue
 			}
-			if entry.Spent[record.Stepping] >= portion {
+			if entry.Spent[record.Stepping] >= workBudget {
 				return false
 			}
 			entry.Spend(record.Stepping, t)

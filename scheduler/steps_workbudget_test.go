@@ -13,16 +13,16 @@ import (
 	"farm/scheduler/since"
 )
 
-// smallPortion sets a limit of memory whose portion has the returned size.
-func (s *scene) smallPortion() int {
+// smallWorkBudget sets a limit of memory whose work budget has the returned size.
+func (s *scene) smallWorkBudget() int {
 	const bytes = 32 << 10
-	s.do(&record.SetMemory{Bytes: bytes * active.PortionPart, Node: "n"})
+	s.do(&record.SetMemory{Bytes: bytes * active.WorkBudgetPart, Node: "n"})
 	return bytes
 }
 
 func TestLongCodeOfPartsComesInPortions(t *testing.T) {
 	s := newStepScene(t)
-	code := make([]byte, s.smallPortion())
+	code := make([]byte, s.smallWorkBudget())
 	for _, resume := range []bool{false, true} {
 		c := loopOf(1, resume)
 		c.Task.Body = code
@@ -42,7 +42,7 @@ func TestLongCodeOfPartsComesInPortions(t *testing.T) {
 // A message changes a few bytes, but the undo log then writes all that the part has replaced.
 func TestSavedItemsComeInPortions(t *testing.T) {
 	s := newStepScene(t)
-	large := logDelta(strings.Repeat("x", s.smallPortion()))
+	large := logDelta(strings.Repeat("x", s.smallWorkBudget()))
 	s.do(&record.OpenStep{ID: "a", Group: trio})
 	for position, name := range trio {
 		s.do(&record.Submit{ID: name, Namespace: name, Kind: record.Patch, Body: large.Encode()})
@@ -63,7 +63,7 @@ func TestSavedItemsComeInPortions(t *testing.T) {
 
 func TestStepsWakeInPortions(t *testing.T) {
 	s := newStepScene(t)
-	perEntry := s.smallPortion() / loops.StepMemory
+	perEntry := s.smallWorkBudget() / loops.StepMemory
 	for i := range 3 * perEntry {
 		s.do(&record.OpenStep{ID: fmt.Sprint("idle", i), Group: trio})
 	}
@@ -92,13 +92,13 @@ func TestUndoAndRemovalOfALoopDoNotOverlap(t *testing.T) {
 	for _, order := range [][2]record.StepChange{{record.UndoStep, record.RemoveStep}, {record.RemoveStep, record.UndoStep}} {
 		for _, level := range []uint64{since.SeparateEnds - 1, since.SeparateEnds} {
 			s := newSceneOfLevel(t, level)
-			code := make([]byte, s.smallPortion())
+			code := make([]byte, s.smallWorkBudget())
 			s.do(&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)})
 			s.do(&record.OpenStep{ID: "a", Group: trio, Rounds: 2, Task: &record.Submit{Kind: record.Run, Body: code}})
 			for range trio {
 				s.wait(1)
 			}
-			s.do(&record.SetMemory{Bytes: active.PortionPart, Node: "n"}) // each entry now ends one part
+			s.do(&record.SetMemory{Bytes: active.WorkBudgetPart, Node: "n"}) // each entry now ends one part
 			s.do(&record.ChangeStep{ID: "a", Change: order[0]})
 			second := &record.ChangeStep{ID: "a", Change: order[1]}
 			if level < since.SeparateEnds {

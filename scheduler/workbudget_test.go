@@ -19,35 +19,35 @@ func (s *State) hasPendingChanges() bool {
 	first := s.deadlines.First()
 	someAreOverdue := first != nil && s.isOverdue(first)
 	remains := s.pending.Remains() || len(s.folding) > 0 || someAreOverdue
-	return s.Level >= since.Portions && remains
+	return s.Level >= since.WorkBudgets && remains
 }
 
-// useUpPortions lets the rest of the entry do no background operation that changes tasks.
-func (s *State) useUpPortions() {
+// useUpWorkBudgets lets the rest of the entry do no background operation that changes tasks.
+func (s *State) useUpWorkBudgets() {
 	for c := range record.Copying {
-		s.entry.Spent[c] = active.MaxPortion
+		s.entry.Spent[c] = active.MaxWorkBudget
 	}
 }
 
-// checkDoomed checks that no worker has a task whose end only waits for its portion.
+// checkDoomed checks that no worker has a task whose end only waits for its work budget.
 func checkDoomed(s *State) error {
 	for id, t := range s.tasks.ByID {
 		j := s.jobs.Open[t.Job]
 		missedCancel := j != nil && j.Cancelled && !t.Cancelling
 		isDoomed := s.isOverdue(t) || s.pending.CancellationOf(t) != nil || missedCancel
-		if s.Level >= since.Portions && t.State == record.Running && isDoomed {
+		if s.Level >= since.WorkBudgets && t.State == record.Running && isDoomed {
 			return fmt.Errorf("task %s runs although it must end", id)
 		}
 	}
 	return nil
 }
 
-// TestInvariantsWithSmallPortions lets commands and loads meet unfinished background operations.
-func TestInvariantsWithSmallPortions(t *testing.T) {
+// TestInvariantsWithSmallWorkBudgets lets commands and loads meet unfinished background operations.
+func TestInvariantsWithSmallWorkBudgets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})
 		s.Step(&record.RaiseLevel{Level: record.NewestLevel})
-		s.Step(&record.SetMemory{Bytes: active.PortionPart * (record.TaskMemory - 1), Node: "n1"}) // one task in each portion
+		s.Step(&record.SetMemory{Bytes: active.WorkBudgetPart * (record.TaskMemory - 1), Node: "n1"}) // one task in each work budget
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
 		g.starves = true
 		next := g.command
@@ -69,7 +69,8 @@ func TestInvariantsWithSmallPortions(t *testing.T) {
 	})
 }
 
-// crowdSize is the number of tasks that one event concerns, and crowdMemory a limit whose portion has a small part of them.
+// crowdSize is the number of tasks that one event concerns, and crowdMemory a limit whose work
+// budget has a small part of them.
 const (
 	crowdSize   = 600
 	crowdMemory = 2 << 20
@@ -236,13 +237,13 @@ func changedRecords(before, after plainRecords) (n int) {
 	return n
 }
 
-// The level before portions does everything in one entry, and is the oracle for the fates.
+// The level before work budgets does everything in one entry, and is the oracle for the fates.
 func TestOneEntryChangesOnePortion(t *testing.T) {
 	tier.Gate(t)
 	for name, e := range crowdEvents() {
 		t.Run(name, func(t *testing.T) {
-			want, _ := e.play(t, since.Portions-1)
-			got, changed := e.play(t, since.Portions)
+			want, _ := e.play(t, since.WorkBudgets-1)
+			got, changed := e.play(t, since.WorkBudgets)
 			if changed > crowdSize/3 {
 				t.Errorf("one entry has changed %d records", changed)
 			}
@@ -313,7 +314,7 @@ func TestPostponedWakeStaysAheadOfLaterChanges(t *testing.T) {
 	f := newSmallFarm(t, crowdMemory, 1)
 	f.must(&record.Submit{ID: "waits", Namespace: "n", Kind: record.Run})
 	f.report(record.Blocked)
-	f.state.useUpPortions()
+	f.state.useUpWorkBudgets()
 	for _, id := range []string{"open", "close"} {
 		change := record.Delta{Put: []record.Item{{Key: "door", Value: []byte(id)}}}
 		f.must(&record.Submit{ID: id, Namespace: "n", Kind: record.Patch, Body: change.Encode()})

@@ -28,8 +28,8 @@ func (r meteredRecords) Delete(key string) {
 	r.mapRecords.Delete(key)
 }
 
-// portionOf returns the bytes of one portion, as the manual states them.
-func portionOf(account record.LimitUsage) int {
+// workBudgetOf returns the bytes of one work budget, as the manual states them.
+func workBudgetOf(account record.LimitUsage) int {
 	const most, part = 4 << 20, 64
 	if account.Max == 0 {
 		return most
@@ -38,11 +38,11 @@ func portionOf(account record.LimitUsage) int {
 }
 
 // checkEntryBytes checks the changes of an entry with the given size. Each background operation can
-// exceed its portion by one task or one change of a namespace.
-func (c *checker) checkEntryBytes(size, commands, portion int) {
+// exceed its work budget by one task or one change of a namespace.
+func (c *checker) checkEntryBytes(size, commands, workBudget int) {
 	const backgroundOps, backgroundOpsOfNamespaces, copies, taskBytes = 16, 4, 6, 2 << 10
 	c.state.Settle()
-	bound := copies*size + commands*taskBytes + backgroundOps*(portion+taskBytes) + backgroundOpsOfNamespaces*modelBytes
+	bound := copies*size + commands*taskBytes + backgroundOps*(workBudget+taskBytes) + backgroundOpsOfNamespaces*modelBytes
 	if c.entryBytes > bound {
 		c.w.fail("portion", "an entry of %d bytes changes %d bytes of the state, want at most %d", size, c.entryBytes, bound)
 	}
@@ -52,8 +52,8 @@ func (c *checker) checkEntryBytes(size, commands, portion int) {
 	}
 }
 
-// hasPendingChanges reports whether a farm with small portions asks for a further entry at once.
-// Until then, a task that must end or wake may still wait. It must not start.
+// hasPendingChanges reports whether a farm with small work budgets asks for a further entry at
+// once. Until then, a task that must end or wake may still wait. It must not start.
 func (c *checker) hasPendingChanges() bool {
 	if c.state.Memory().Max == 0 {
 		return false

@@ -126,7 +126,7 @@ func TestTransactionCannotRemoveMoreThanANodeHolds(t *testing.T) {
 
 func TestResumedOutcomesComeInPortions(t *testing.T) {
 	s := newStepScene(t)
-	outcome := make([]byte, s.smallPortion())
+	outcome := make([]byte, s.smallWorkBudget())
 	s.do(&record.OpenStep{ID: "l", Group: trio})
 	for position, name := range trio {
 		s.part("l", position)
