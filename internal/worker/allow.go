@@ -151,7 +151,7 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 		w.agent.Add(program.New(w.cells.Shared, program.Config{Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants, CheckSource: w.cells.checkSource, Plain: allowed.plain,
 			FileBytes: cmp.Or(cfg.Allow.FolderBytes, workdir.DefaultFolderBytes), Namespaces: forMethods{w.cells},
 			Limits: program.Limits{MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes, Timeout: l.Timeout, StartTimeout: l.StartTimeout,
-				ValueBytes: l.ValueBytes, DeltaBytes: l.DeltaBytes, CacheBytes: l.CacheBytes, SupplementBytes: cmp.Or(cfg.Memory, resources.MaxMemory)}}))
+				ValueBytes: l.ValueBytes, DeltaBytes: l.DeltaBytes, CacheBytes: l.CacheBytes, OverheadBytes: cmp.Or(cfg.Memory, resources.MaxMemory)}}))
 	}
 	if slices.Contains(allowed.kinds, kinds.Command) {
 		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}, Plain: allowed.plain != nil,

@@ -162,7 +162,7 @@ func (c *child) Start(a *attempts.Attempt) {
 	grant := c.attempt.Grant
 	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
 	e.limitIdleMemory()
-	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), supplement: c.supplement, cpuBefore: c.process.meter.CPU()}
+	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), namespaceOverhead: c.namespaceOverhead, cpuBefore: c.process.meter.CPU()}
 	cr.inStatefulProcess = a.StatefulProcess() != nil
 	if len(a.Assign.Feeds) > 0 {
 		cr.wanted, c.stopReading = context.WithCancel(context.Background())

@@ -23,10 +23,10 @@ import (
 //
 // A child process holds the variables of a namespace besides the data of the running cell. If both
 // counted against the task, even a tiny cell would fail in a large namespace. So the child gets a
-// supplement for its namespace, see subprocess.Supplement. If a task asks for 100 MiB and the
-// variables take 1 GiB, the child can use about 1.6 GiB: the supplement includes another half for
-// garbage. A child with a supplement serves only that namespace, and ends when the namespace is
-// gone.
+// namespace overhead for its namespace, see subprocess.NamespaceOverhead. If a task asks for 100
+// MiB and the variables take 1 GiB, the child can use about 1.6 GiB: the overhead includes another
+// half for garbage. A child with an overhead serves only that namespace, and ends when the
+// namespace is gone.
 //
 // An attempt has two limits:
 //
@@ -79,20 +79,20 @@ func (p *process) mappable(a allotment, l Limits) int64 {
 	return int64(confine.DataLimit(memory, a.processors(p.processors)))
 }
 
-// maxSupplement returns the greatest supplement for a namespace with so many stored bytes.
-func (e *cellExecutor) maxSupplement(stored int64) int64 {
-	return subprocess.MaxSupplement(stored, e.cfg.Memory)
+// maxOverhead returns the greatest namespace overhead for a namespace with so many stored bytes.
+func (e *cellExecutor) maxOverhead(stored int64) int64 {
+	return subprocess.MaxOverhead(stored, e.cfg.Memory)
 }
 
 // maxRemains returns the most mapped memory that loading and storing such a namespace can leave behind.
 func (e *cellExecutor) maxRemains(stored int64) int64 {
-	return subprocess.MaxSupplement(2*stored, memoryCeiling(e.cfg.Memory)/2)
+	return subprocess.MaxOverhead(2*stored, memoryCeiling(e.cfg.Memory)/2)
 }
 
-// leastSupplement returns the supplement that a cell gets even if its child measures less. Earlier
-// releases gave this amount to each cell that asks for no memory and runs in a large namespace.
-// Such a cell may use it for its own data, and must keep working.
-func (e *cellExecutor) leastSupplement(cr *childRequest) int64 {
+// leastOverhead returns the namespace overhead that a cell gets even if its child measures less.
+// Earlier releases gave this amount to each cell that asks for no memory and runs in a large
+// namespace. Such a cell may use it for its own data, and must keep working.
+func (e *cellExecutor) leastOverhead(cr *childRequest) int64 {
 	const largeNamespace, base, perByte = 4 << 20, 256 << 20, 3
 	if cr.request.allotment.memory > 0 || cr.namespaceBytes < largeNamespace {
 		return 0
@@ -100,29 +100,29 @@ func (e *cellExecutor) leastSupplement(cr *childRequest) int64 {
 	return min(base+perByte*cr.namespaceBytes, e.cfg.Memory)
 }
 
-// setSupplement sets both limits of a busy child for the memory of its task plus a supplement. It
-// returns the soft memory limit for the child's Go runtime.
-func (c *child) setSupplement(cr *childRequest, supplement int64) (goal int64, err error) {
+// setOverhead sets both limits of a busy child for the memory of its task plus a namespace
+// overhead. It returns the soft memory limit for the child's Go runtime.
+func (c *child) setOverhead(cr *childRequest, overhead int64) (goal int64, err error) {
 	p, a, l := c.process, cr.request.allotment, c.executor.cfg.Limits
-	least := c.executor.leastSupplement(cr)
-	supplement = max(supplement, least)
-	kernel := p.mappable(a, l) + max(supplement, least+p.meter.Remains())
+	least := c.executor.leastOverhead(cr)
+	overhead = max(overhead, least)
+	kernel := p.mappable(a, l) + max(overhead, least+p.meter.Remains())
 	if kernel != p.kernelLimit {
 		if err := confine.SetDataLimit(p.cmd.Process, uint64(kernel)); err != nil {
 			return 0, fmt.Errorf("cannot set the memory limit of the cell's process: %w", err)
 		}
 		p.kernelLimit = kernel
 	}
-	limit := p.meter.SizeLimit(a.memory, l.MemoryBytes, supplement, kernel)
+	limit := p.meter.SizeLimit(a.memory, l.MemoryBytes, overhead, kernel)
 	if p.limit.Load() == nil {
 		limit = p.meter.Tolerate(limit)
 	}
 	p.limit.Store(&limit)
 	cr.widest = subprocess.Size{Resident: max(cr.widest.Resident, limit.Resident), Mapped: max(cr.widest.Mapped, limit.Mapped)}
 	if a.memory > 0 {
-		return engineHeap + gcpace.HeapGoal(a.memory+supplement), nil
+		return engineHeap + gcpace.HeapGoal(a.memory+overhead), nil
 	}
-	return gcpace.HeapGoal(l.MemoryBytes + supplement), nil
+	return gcpace.HeapGoal(l.MemoryBytes + overhead), nil
 }
 
 // exchange sets the limits of a child, and sends it the request.
@@ -131,9 +131,9 @@ func (c *child) exchange(cr *childRequest, progress func(body []byte) error) res
 	arriving := req.itemBytes()
 	req.stored = max(cr.namespaceBytes, arriving) // a transaction has only the items of its request
 	// The child copies the items from their frame, and keeps them if it asks for further ones.
-	cr.supplement = min(cr.supplement+2*arriving, c.executor.cfg.Memory)
+	cr.namespaceOverhead = min(cr.namespaceOverhead+2*arriving, c.executor.cfg.Memory)
 	var err error
-	req.heapGoal, err = c.setSupplement(cr, cr.supplement)
+	req.heapGoal, err = c.setOverhead(cr, cr.namespaceOverhead)
 	if err != nil {
 		return result{response: brokenChild(err)}
 	}
@@ -148,8 +148,8 @@ var errExceeded = errors.New("the code has exceeded its memory")
 
 // enterPhase answers framePhase, with which a child announces that it will load variables, run the
 // cell, or store variables. The child cannot know in advance how much memory loading and storing
-// need, so these phases get a generous supplement. The cell must not keep that amount: before it
-// runs, the supplement falls to the one for the memory that the child has measured.
+// need, so these phases get a generous namespace overhead. The cell must not keep that amount:
+// before it runs, the overhead falls to the one for the memory that the child has measured.
 func (c *child) enterPhase(cr *childRequest, body []byte) error {
 	e, p := c.executor, c.process
 	phase, held, err := subprocess.ReadPhase(body)
@@ -160,15 +160,15 @@ func (c *child) enterPhase(cr *childRequest, body []byte) error {
 		return errExceeded
 	}
 	cr.hasStored = cr.hasStored || phase == gcpace.Storing
-	supplement := e.maxSupplement(cr.request.stored)
+	overhead := e.maxOverhead(cr.request.stored)
 	if cr.hasStored {
-		supplement = subprocess.StoringSupplement(supplement, max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
+		overhead = subprocess.StoringOverhead(overhead, max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
 	}
 	if phase == gcpace.Running {
 		p.meter.RecordRemains()
-		supplement = subprocess.Supplement(held, supplement)
+		overhead = subprocess.NamespaceOverhead(held, overhead)
 	}
-	goal, err := c.setSupplement(cr, supplement)
+	goal, err := c.setOverhead(cr, overhead)
 	if err != nil {
 		return err
 	}
@@ -204,23 +204,24 @@ func (c *child) isBloated(a allotment, held, stored int64) bool {
 
 // suits reports whether an idle child can give an attempt its memory, and no more. A child that
 // already has the attempt's namespace may have the remains of loading it. Any other child must have
-// no supplement, because the attempt would get the memory of another namespace.
+// no namespace overhead, because the attempt would get the memory of another namespace.
 func (e *cellExecutor) suits(c *child, a *attempts.Attempt) bool {
 	memory := a.Assign.GetResources().GetMemory()
 	if c.loadMode(a.Namespace) != loadAll {
 		return c.process.meter.Suits(memory, e.maxRemains(a.Namespace.ItemBytes))
 	}
-	return c.lastUse == 0 || (c.supplement == 0 && c.process.meter.Suits(memory, 0))
+	return c.lastUse == 0 || (c.namespaceOverhead == 0 && c.process.meter.Suits(memory, 0))
 }
 
-// retireVacated ends the idle children that have a supplement for a namespace which is gone or has
-// shrunk a lot. Only the end of a process returns all its memory. The caller must hold the lock.
+// retireVacated ends the idle children that have a namespace overhead for a namespace which is gone
+// or has shrunk a lot. Only the end of a process returns all its memory. The caller must hold the
+// lock.
 func (e *cellExecutor) retireVacated() {
 	for _, c := range slices.Clone(e.children) {
-		if c.supplement == 0 || c.busy || c.keeps {
+		if c.namespaceOverhead == 0 || c.busy || c.keeps {
 			continue
 		}
-		if ns := c.namespace; ns == nil || ns.Items == nil || subprocess.Oversized(c.supplement, e.maxSupplement(ns.ItemBytes)) {
+		if ns := c.namespace; ns == nil || ns.Items == nil || subprocess.Oversized(c.namespaceOverhead, e.maxOverhead(ns.ItemBytes)) {
 			e.retire(c)
 			e.startSpares()
 		}

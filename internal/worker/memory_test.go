@@ -125,7 +125,7 @@ func TestCellKeepsTheMemoryOfTheRelease(t *testing.T) {
 }
 
 // The child gets the small variables first, and then asks for the large one.
-func TestSmallVariablesKeepTheirSupplement(t *testing.T) {
+func TestSmallVariablesKeepTheirOverhead(t *testing.T) {
 	tier.Gate(t)
 	n := startNotebook(t)
 	for i := range 4 {
@@ -141,7 +141,7 @@ func TestSmallVariablesKeepTheirSupplement(t *testing.T) {
 }
 
 // Loading and storing may use the whole offer, but the code around them may not.
-func TestCodeDoesNotGetTheSupplementForLoading(t *testing.T) {
+func TestCodeDoesNotGetTheOverheadForLoading(t *testing.T) {
 	tier.Gate(t)
 	const runaway = "len(x) + len(make([]byte, 1<<30))"
 	n := startNotebook(t)

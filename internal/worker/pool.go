@@ -24,16 +24,16 @@ type child struct {
 	requests chan *childRequest // contains at most one; closed when the child must end
 	attempt  runner.Attempt     // the running one; it is a part of the child, so that it needs no allocation
 
-	checking         bool // it is busy with a check of source
-	busy             bool
-	retired          bool
-	holdsRare        bool                      // see isRare
-	lastUse          uint64                    // position of its last attempt among all attempts of the worker; 0 if it is unused
-	declarationsHash uint64                    // hash of the declarations that it loaded last
-	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
-	contentID        uint64
-	held             int64 // bytes, as measured after its last attempt
-	supplement       int64 // for these bytes, see subprocess.Supplement
+	checking          bool // it is busy with a check of source
+	busy              bool
+	retired           bool
+	holdsRare         bool                      // see isRare
+	lastUse           uint64                    // position of its last attempt among all attempts of the worker; 0 if it is unused
+	declarationsHash  uint64                    // hash of the declarations that it loaded last
+	namespace         *attempts.CachedNamespace // the namespace that it holds, nil if none
+	contentID         uint64
+	held              int64 // bytes, as measured after its last attempt
+	namespaceOverhead int64 // for these bytes, see subprocess.NamespaceOverhead
 	keeping
 
 	stopReading func() // ends childRequest.wanted of its last attempt with feeds; can be nil
@@ -196,7 +196,7 @@ func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usa
 		return usage
 	}
 	stored := cr.request.stored + int64(res.response.changedBytes()) // the namespace is no larger before or after the attempt
-	res.supplement = subprocess.Supplement(res.response.held, e.maxSupplement(stored))
+	res.namespaceOverhead = subprocess.NamespaceOverhead(res.response.held, e.maxOverhead(stored))
 	res.bloated = c.isBloated(cr.request.allotment, res.response.held, stored)
 	if res.exceeded || (res.bloated && !res.response.keeps) { // a stateful process first encodes, see recordKeeping
 		res.response.retireChild = true

@@ -159,16 +159,16 @@ func (p *process) readReady(timeout time.Duration) error {
 // if the exchange was interrupted before it began. unsent means that the child was already
 // dead, so that the attempt has not started.
 type result struct {
-	response     *response
-	death        *subprocess.Death
-	unsent       bool
-	answered     bool  // the child has responded, so it has loaded the namespace of the request
-	exceeded     bool  // the attempt has used too much memory
-	supplement   int64 // that the child needs after the attempt
-	bloated      bool  // see child.isBloated
-	interruption subprocess.Interruption
-	shortage     error // the *headroom.Error that has caused the failure of the response
-	ran          bool  // the code had begun before the shortage
+	response          *response
+	death             *subprocess.Death
+	unsent            bool
+	answered          bool  // the child has responded, so it has loaded the namespace of the request
+	exceeded          bool  // the attempt has used too much memory
+	namespaceOverhead int64 // that the child needs after the attempt
+	bloated           bool  // see child.isBloated
+	interruption      subprocess.Interruption
+	shortage          error // the *headroom.Error that has caused the failure of the response
+	ran               bool  // the code had begun before the shortage
 }
 
 // lackMemory ends the child, because the worker has no memory for the values that the child needs or sends.

@@ -45,7 +45,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	defer e.Agent.Unlock()
 	a.Unwatch(cr.cpuBefore + time.Duration(a.Usage.Cpu))
 	if res.answered {
-		c.held, c.supplement = res.response.held, res.supplement
+		c.held, c.namespaceOverhead = res.response.held, res.namespaceOverhead
 		c.recordKeeping(res)
 	}
 	if res.bloated {
@@ -263,10 +263,10 @@ type childRequest struct {
 	timeout time.Duration
 	wanted  context.Context // nil unless the attempt has feeds; it ends with an interruption
 
-	held, supplement  int64           // of the child, for the namespace that it keeps
-	inStatefulProcess bool            // the child has changes of earlier attempts that the items lack
-	hasStored         bool            // the child has entered gcpace.Storing
-	widest            subprocess.Size // the greatest limit of the child during the request
+	held, namespaceOverhead int64           // of the child, for the namespace that it keeps
+	inStatefulProcess       bool            // the child has changes of earlier attempts that the items lack
+	hasStored               bool            // the child has entered gcpace.Storing
+	widest                  subprocess.Size // the greatest limit of the child during the request
 
 	cpuBefore      time.Duration                  // processor time of the child before the attempt
 	namespaceBytes int64                          // size of the namespace's items before the attempt

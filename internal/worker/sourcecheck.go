@@ -77,7 +77,7 @@ func (e *cellExecutor) startCheck(req *request, check *sourceCheck) (started boo
 	e.occupy(c)
 	c.checking = true
 	// Only the context limits the time.
-	cr := &childRequest{check: check, request: req, timeout: taskopts.MaxAhead, supplement: c.supplement, cpuBefore: c.process.meter.CPU()}
+	cr := &childRequest{check: check, request: req, timeout: taskopts.MaxAhead, namespaceOverhead: c.namespaceOverhead, cpuBefore: c.process.meter.CPU()}
 	if c.namespace != nil {
 		cr.namespaceBytes = c.namespace.ItemBytes
 	}

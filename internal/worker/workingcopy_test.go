@@ -196,7 +196,7 @@ func TestRequestLeavesWorkingCopiesInTheirChildren(t *testing.T) {
 	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
 	s.memory = 1 << 30
 	s.run("a", "list[0]++")
-	s.eachChild(func(c *child) { c.supplement = 1 << 20 }) // as with larger variables
+	s.eachChild(func(c *child) { c.namespaceOverhead = 1 << 20 }) // as with larger variables
 	if c := s.run("a", "list[0]++"); c.Ending != api.Ending_SUCCESS || s.countStatefulProcesses() != 1 {
 		t.Errorf("%d children keep a draft after the report %v", s.countStatefulProcesses(), c)
 	}

@@ -68,7 +68,7 @@ func (e *Executor) isCrowded() bool {
 			bytes += p.meter.IdlePrivate()
 		}
 	}
-	spare := e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, 0)
+	spare := e.Agent.PoolMemory(e.cfg.Limits.OverheadBytes, 0)
 	return count > assured+e.contexts.places || (count > assured && bytes > max(spare, 0))
 }
 

@@ -364,7 +364,7 @@ func (x *execution) prepare() (err error) {
 	p := &process{identity: x.identity}
 	if x.method != nil {
 		x.attempt.Unload(warning.SlowNewProcess)
-		p.supplement, p.widestSupplement, p.receiver = x.leastSupplement(), x.leastSupplement(), x.newReceiver()
+		p.namespaceOverhead, p.widestOverhead, p.receiver = x.leastOverhead(), x.leastOverhead(), x.newReceiver()
 	}
 	defer func() {
 		if err != nil {
@@ -421,7 +421,7 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if f != nil || err != nil {
 		p.kill()
 	}
-	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(p.widestSupplement))
+	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(p.widestOverhead))
 	p.cpu += time.Duration(used.Cpu)
 	x.recordCost(time.Duration(used.Cpu))
 	a.Usage.Cpu, a.Usage.PeakMemory = a.Usage.Cpu+used.Cpu, max(a.Usage.PeakMemory, used.PeakMemory)

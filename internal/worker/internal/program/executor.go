@@ -31,15 +31,15 @@ type Config struct {
 
 // Limits has the limits of worker.Limits that apply to programs.
 type Limits struct {
-	MemoryBytes     int64         // for a task that does not ask for memory
-	StackBytes      int           // of one goroutine, unless the memory of the task permits more
-	RecycleBytes    int64         // a process that has grown by more is not used again
-	SupplementBytes int64         // greatest memory for the namespace of a process
-	CacheBytes      int64         // of the agent's namespaces; the objects in shared processes get a part of it once more
-	ValueBytes      int           // of one variable
-	DeltaBytes      int64         // that one call can change in its namespace
-	Timeout         time.Duration // for a task without its own
-	StartTimeout    time.Duration // for the init functions, and again for checks of source, unless the task's timeout is longer
+	MemoryBytes   int64         // for a task that does not ask for memory
+	StackBytes    int           // of one goroutine, unless the memory of the task permits more
+	RecycleBytes  int64         // a process that has grown by more is not used again
+	OverheadBytes int64         // greatest memory for the namespace of a process
+	CacheBytes    int64         // of the agent's namespaces; the objects in shared processes get a part of it once more
+	ValueBytes    int           // of one variable
+	DeltaBytes    int64         // that one call can change in its namespace
+	Timeout       time.Duration // for a task without its own
+	StartTimeout  time.Duration // for the init functions, and again for checks of source, unless the task's timeout is longer
 }
 
 // Executor is the agent's executor for programs. It is an agent.Service.

@@ -173,7 +173,7 @@ func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 		c.attempt.Unload(warning.SlowChanged, key)
 		parts, size = large.Chunks(), large.Size()
 		if c.measures { // the process cannot ask while it receives, and announces the end of its loading
-			if err := c.setSupplement(c.maxSupplement()); err != nil {
+			if err := c.setOverhead(c.maxOverhead()); err != nil {
 				return nil, nil, err
 			}
 		}

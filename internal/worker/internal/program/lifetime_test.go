@@ -137,7 +137,7 @@ func startMachineWith(t *testing.T, drainTimeout, slowSender time.Duration) *mac
 	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30), SlowSender: slowSender}
 	m.executor = program.New(common, program.Config{Slots: 1, Dir: dir,
 		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour,
-			CacheBytes: 1 << 30, SupplementBytes: 1 << 30, ValueBytes: 1 << 20, DeltaBytes: 1 << 20}, CheckSource: m.checkSource, Namespaces: &m.binder})
+			CacheBytes: 1 << 30, OverheadBytes: 1 << 30, ValueBytes: 1 << 20, DeltaBytes: 1 << 20}, CheckSource: m.checkSource, Namespaces: &m.binder})
 	m.dir = dir
 	g.Add(m.executor)
 	ctx, drain := context.WithCancel(t.Context())

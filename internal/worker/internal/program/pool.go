@@ -124,7 +124,7 @@ func (e *Executor) hasExpired(p *process, now time.Time) bool {
 		return used > receiverPatience*idleCPU+waited/statefulProcessIdlePart
 	}
 	ns := p.receiver.namespace
-	vacated := ns.Items == nil || p.isOversized(subprocess.MaxSupplement(ns.ItemBytes, e.cfg.Limits.SupplementBytes))
+	vacated := ns.Items == nil || p.isOversized(subprocess.MaxOverhead(ns.ItemBytes, e.cfg.Limits.OverheadBytes))
 	return waited > receiverPatience*IdleTime || used > receiverPatience*idleCPU || vacated
 }
 

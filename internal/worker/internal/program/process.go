@@ -31,13 +31,13 @@ const subject = "program"
 // process is a running program with its folder. One goroutine at a time uses it; the others only interrupt its link
 // and measure its child.
 type process struct {
-	identity         identity
-	executable       *workdir.Cached
-	folder           *workdir.Folder
-	receiver         *receiver // nil unless it calls methods, and while a shared process waits
-	supplement       int64     // see supplement.go
-	widestSupplement int64     // the largest supplement that it could have used so far
-	measures         bool      // it has announced a phase
+	identity          identity
+	executable        *workdir.Cached
+	folder            *workdir.Folder
+	receiver          *receiver // nil unless it calls methods, and while a shared process waits
+	namespaceOverhead int64     // see overhead.go
+	widestOverhead    int64     // the largest namespace overhead that it could have used so far
+	measures          bool      // it has announced a phase
 	sharing
 
 	witness *sandbox.Witness // older than child
@@ -117,7 +117,7 @@ func (x *execution) start(p *process) (err error) {
 		Path: p.executable.Path,
 		Args: append([]string{subject}, x.attempt.Work.Argv...),
 		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Scratch(), "HOME=" + home,
-			fmt.Sprint("GOMAXPROCS=", x.processors()), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory+p.widestSupplement))},
+			fmt.Sprint("GOMAXPROCS=", x.processors()), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory+p.widestOverhead))},
 		Folders: []string{p.folder.Path(), p.folder.Temp()},
 		Grants:  x.grants,
 		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
@@ -125,7 +125,7 @@ func (x *execution) start(p *process) (err error) {
 		FileBytes: x.cfg.FileBytes,
 		OneOfMany: p.isOneOfMany,
 		Plain:     x.cfg.Plain != nil,
-		Limits:    x.sandboxLimits(p, p.widestSupplement),
+		Limits:    x.sandboxLimits(p, p.widestOverhead),
 	})
 	if err := pipes.Started(err); err != nil {
 		return err

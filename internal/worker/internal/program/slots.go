@@ -116,7 +116,7 @@ func (e *Executor) spareCapacity() (processes int, bytes int64) {
 			used += x.use.bytes()
 		}
 	}
-	return e.slotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, used)/memoryPart - used
+	return e.slotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.OverheadBytes, used)/memoryPart - used
 }
 
 // holdsAnother reports whether the worker has the memory and the files for one more call of a method.

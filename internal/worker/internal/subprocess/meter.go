@@ -127,11 +127,11 @@ func (m *Meter) RecordRemains() { m.mapped = m.Size().Mapped }
 
 // SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is the memory for which
 // its task has asked; usual applies if that is 0. kernel is the kernel's limit. An unused child does not count.
-func (m *Meter) SizeLimit(asked, usual, supplement, kernel int64) Size {
+func (m *Meter) SizeLimit(asked, usual, overhead, kernel int64) Size {
 	if asked > 0 {
-		return Size{m.Fresh.Resident + asked + Slack(asked) + supplement, kernel}
+		return Size{m.Fresh.Resident + asked + Slack(asked) + overhead, kernel}
 	}
-	return Size{m.Fresh.Resident + usual + supplement, m.Fresh.Mapped + kernel}
+	return Size{m.Fresh.Resident + usual + overhead, m.Fresh.Mapped + kernel}
 }
 
 // Tolerate raises the first limit of an attempt above the garbage that the child has not returned yet.

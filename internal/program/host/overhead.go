@@ -7,16 +7,16 @@ import (
 )
 
 // The fields of an object stay in this process between calls. If they counted against the memory of
-// a call, a small method of a large object would fail. So the worker adds a supplement for them to
-// the limit of the process. The worker cannot tell fields from other memory, so the process
+// a call, a small method of a large object would fail. So the worker adds a namespace overhead for
+// them to the limit of the process. The worker cannot tell fields from other memory, so the process
 // measures itself with a gcpace.Gauge, and announces each phase that needs another limit.
 //
 // For example, the first call of a large object announces these phases:
 //
 //	Loading  the worker raises the limit, so that the process can decode the fields
-//	Running  the limit falls to the call's memory plus the supplement for the measured fields
+//	Running  the limit falls to the call's memory plus the namespace overhead for the measured fields
 //	Storing  the limit rises again, so that the process can encode the changes
-//	Running  the supplement follows the new size of the fields, ready for the next call
+//	Running  the namespace overhead follows the new size of the fields, ready for the next call
 //
 // A call that allocates little in a small object usually announces nothing.
 
@@ -44,8 +44,8 @@ func announce(p gcpace.Phase, held int64) (goal int64) {
 	return wire.NewReader(reply).Int()
 }
 
-// measure measures the process after a call. The next call then starts with a supplement that
-// covers any growth of the fields, and without the higher limit for storing them.
+// measure measures the process after a call. The next call then starts with a namespace overhead
+// that covers any growth of the fields, and without the higher limit for storing them.
 func (s *state) measure() {
 	if s.gauge == nil {
 		return

@@ -55,8 +55,9 @@ func TestStoringTakesNothingFromTheMemoryOfAMethod(t *testing.T) {
 	if processes[0] != processes[1] {
 		t.Error("the process that has stored the chain was replaced")
 	}
-	// The kernel permits this amount, and the supplement for storing must not excuse it. The tests share a farm,
-	// and a namespace that another test has filled would explain the memory.
+	// The kernel permits this amount, and the namespace overhead for storing must not excuse it.
+	// The tests share a farm, and a namespace that another test has filled would explain the
+	// memory.
 	u.expectFailure(call("empty-table", "Table.Use", 170), "memory", "out of memory: limit 96MiB")
 }
 

@@ -1,0 +1,119 @@
+package program
+
+import (
+	"runtime"
+	"time"
+
+	"farm/internal/base/memory/gcpace"
+	"farm/internal/base/wire"
+	"farm/internal/program/protocol"
+	"farm/internal/sandbox"
+	"farm/internal/sandbox/confine"
+	"farm/internal/worker/internal/subprocess"
+)
+
+// A method gets its memory on top of the namespace overhead for its namespace, as a cell does; see
+// subprocess.NamespaceOverhead. A process starts with the least overhead. A program of an earlier
+// release measures nothing, and keeps that overhead.
+
+// runtimeBytes is about the memory that the Go runtime maps before a program allocates anything.
+const runtimeBytes = 64 << 20
+
+// maxOverhead returns the greatest namespace overhead for the namespace of a method, together with
+// the other objects in its process.
+func (x *execution) maxOverhead() int64 {
+	return subprocess.MaxOverhead(x.method.storedBytes+x.method.changedBytes+x.process.besideBytes, x.cfg.Limits.OverheadBytes)
+}
+
+// leastOverhead returns the namespace overhead that a method gets whatever its process measures.
+// Methods that were written for a release rely on it.
+func (x *execution) leastOverhead() int64 {
+	const perByte, step = 3, 256 << 20
+	return perByte * x.method.storedBytes / step * step
+}
+
+// sizeLimit returns the size of a process with this namespace overhead beyond which the attempt
+// fails.
+func (x *execution) sizeLimit(overhead int64) subprocess.Size {
+	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory) + overhead, Mapped: runtimeBytes + subprocess.Mappable(x.memory+overhead)}
+}
+
+// sandboxLimits is sizeLimit for the sandbox. A process cannot unmap memory, so its widest
+// namespace overhead applies to the mapped memory.
+func (x *execution) sandboxLimits(p *process, overhead int64) sandbox.Limits {
+	mapped := x.sizeLimit(max(p.widestOverhead, overhead)).Mapped
+	return sandbox.Limits{Memory: x.sizeLimit(overhead).Resident, Mapped: int64(confine.DataLimit(mapped, x.processors()))}
+}
+
+// processors returns the number of threads that run Go code in the process.
+func (x *execution) processors() int {
+	if x.identity.cpus == 0 {
+		return runtime.GOMAXPROCS(0)
+	}
+	return min(x.identity.cpus, runtime.NumCPU())
+}
+
+// setOverhead changes the limits of the process.
+func (c *exchange) setOverhead(overhead int64) error {
+	c.widestOverhead = max(c.widestOverhead, c.maxOverhead(), c.leastOverhead())
+	if wasStoring := c.namespaceOverhead > c.widestOverhead; wasStoring {
+		c.keepUsedOverhead()
+	}
+	c.namespaceOverhead = overhead
+	return c.child.SetLimits(c.sandboxLimits(c.process, max(overhead, c.leastOverhead())))
+}
+
+// keepUsedOverhead adds the part of the namespace overhead for storing that the process has needed
+// to its widest overhead. The whole of it would hide short peaks of all later calls.
+func (c *exchange) keepUsedOverhead() {
+	used := c.meter.Size().Mapped - c.meter.Fresh.Mapped
+	if used > c.memory+c.widestOverhead {
+		c.widestOverhead = min(used, c.namespaceOverhead)
+	}
+}
+
+// enterPhase answers protocol.FramePhase.
+func (c *exchange) enterPhase(body []byte) error {
+	phase, held, err := subprocess.ReadPhase(body)
+	if err != nil {
+		return err
+	}
+	overhead := c.maxOverhead()
+	switch phase {
+	case gcpace.Running:
+		overhead = subprocess.NamespaceOverhead(held, overhead)
+		c.recordHeld(held)
+	case gcpace.Storing:
+		c.meter.CheckPeak(c.sizeLimit(max(c.widestOverhead, overhead)))
+		overhead = subprocess.StoringOverhead(overhead, c.memory, c.cfg.Limits.OverheadBytes)
+	}
+	c.measures = true
+	c.recordRunning(phase == gcpace.Running)
+	if err := c.setOverhead(overhead); err != nil {
+		return err
+	}
+	began := time.Now()
+	room, err := c.entry.Enter(phase, held, c.link.IsInterrupted)
+	if err != nil {
+		return err
+	}
+	c.link.Extend(time.Since(began))
+	goal := gcpace.HeapGoal(c.memory + max(overhead, c.leastOverhead()))
+	return c.link.Reply(protocol.FrameReply, wire.AppendInt(nil, min(goal, room)), nil)
+}
+
+func (p *process) isOversized(maxOverhead int64) bool {
+	return p.measures && subprocess.Oversized(p.namespaceOverhead, maxOverhead)
+}
+
+// fitsNamespace reports whether the namespace overhead of a process suits the namespace of the
+// attempt.
+func (x *execution) fitsNamespace(p *process) bool {
+	switch {
+	case x.method == nil:
+		return true
+	case p.measures:
+		return !p.isOversized(x.maxOverhead())
+	}
+	return p.namespaceOverhead == x.leastOverhead()
+}

@@ -1,0 +1,68 @@
+package subprocess
+
+import (
+	"farm/internal/base/memory/gcpace"
+	"farm/internal/base/wire"
+	"farm/internal/work/resources"
+)
+
+// A task gets its memory on top of the namespace overhead of its process, which is the memory of
+// the namespace. The process measures that memory with a gcpace.Gauge. Nothing can be measured
+// while farm loads or stores variables, so these phases get the greatest overhead.
+
+const (
+	// maxExpansion is the most memory that one stored byte can explain. It is no estimate: it limits what a process gains by
+	// a leak or a lie. A list of tiny maps comes closest.
+	maxExpansion = 128
+	// minOverhead is the least measurement that counts, in bytes. The caches of an engine can take
+	// as much.
+	minOverhead = 16 << 20
+	// storingFactor times the memory of a task is the further namespace overhead for encoding
+	// variables that its code has just made.
+	storingFactor = 4
+)
+
+// MaxOverhead returns the greatest namespace overhead for a namespace with so many stored bytes, on
+// a worker that offers this much memory.
+func MaxOverhead(stored, offered int64) int64 { return min(maxExpansion*stored, offered) }
+
+// StoringOverhead returns the namespace overhead with which a process encodes its variables after a
+// task with this much memory. It exceeds maxOverhead, because the worker does not know the size of
+// new variables yet.
+func StoringOverhead(maxOverhead, memory, offered int64) int64 {
+	return min(maxOverhead+storingFactor*memory, offered)
+}
+
+// NamespaceOverhead returns the namespace overhead with which the code of a task runs, if its
+// process claims to hold so many bytes.
+func NamespaceOverhead(held, maxOverhead int64) int64 {
+	if min(held, maxOverhead) < minOverhead {
+		return 0
+	}
+	return min(gcpace.WithGarbage(held), maxOverhead)
+}
+
+// Oversized reports whether a namespace with this greatest namespace overhead has shrunk so much
+// that a process with the given overhead holds mostly garbage. The overhead after a task counts the
+// old and the new variables, so it can be twice as large without that.
+func Oversized(overhead, maxOverhead int64) bool { return maxOverhead < overhead/4 }
+
+// Outgrows reports whether a process holds more than the stored size of its namespace can explain.
+// Such a process of a working copy must encode, so that its greatest namespace overhead follows its
+// variables.
+func Outgrows(held, stored int64) bool {
+	return held >= minOverhead && gcpace.WithGarbage(held) > maxExpansion*stored
+}
+
+// ReadPhase decodes the frame with which a child announces a phase.
+func ReadPhase(body []byte) (p gcpace.Phase, held int64, err error) {
+	r := wire.NewReader(body)
+	p, held = gcpace.Phase(r.Byte()), ReadBytes(r)
+	if p > gcpace.Storing {
+		return 0, 0, wire.ErrCorrupt
+	}
+	return p, held, r.Done()
+}
+
+// ReadBytes reads an amount of memory that a child claims.
+func ReadBytes(r *wire.Reader) int64 { return min(max(r.Int(), 0), resources.MaxMemory) }
