@@ -9,9 +9,9 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk/bundle"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
+	"farm/tasks/internal/payload"
 )
 
 // MaxBundle is a size in bytes that farm always accepts for the shared files of a program or command together, for the
@@ -36,30 +36,30 @@ type Transfers struct {
 }
 
 // Transfers returns the present counts, for example for a progress bar. It makes no request.
-func (c *Client) Transfers() (t Transfers) { return Transfers(c.farm.Cargo.Counts()) }
+func (c *Client) Transfers() (t Transfers) { return Transfers(c.farm.Payload.Counts()) }
 
-func (t *Task) content() cargo.Content {
-	f := cargo.Content{Program: t.Program.cargo(), Shared: t.Shared, Files: t.Files, Grants: t.Grants, Stored: t.shared}
+func (t *Task) content() payload.Content {
+	f := payload.Content{Program: t.Program.payload(), Shared: t.Shared, Files: t.Files, Grants: t.Grants, Stored: t.shared}
 	if t.arguments != nil {
 		f.Arguments = t.arguments.large
 	}
 	if t.Shell || t.Bash {
-		f.Scripted, _ = cargo.ScriptPrograms(t.Command)
-	} else if len(t.Command) > 0 && cargo.Travels(t.Command[0]) {
+		f.Scripted, _ = payload.ScriptPrograms(t.Command)
+	} else if len(t.Command) > 0 && payload.Travels(t.Command[0]) {
 		f.Command = t.Command[0]
 	}
 	return f
 }
 
 // attach adds the attachments of a program or command to its submission.
-func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.Attachments, error) {
-	if err := t.Program.cargo().CheckTask(ctx, msg); err != nil {
-		return cargo.Attachments{}, err
+func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (payload.Attachments, error) {
+	if err := t.Program.payload().CheckTask(ctx, msg); err != nil {
+		return payload.Attachments{}, err
 	}
 	if err := c.checkOnces(ctx, t.Program, msg); err != nil {
-		return cargo.Attachments{}, err
+		return payload.Attachments{}, err
 	}
-	check.FitCall(ctx, t.Program.cargo(), msg.Work)
+	check.FitCall(ctx, t.Program.payload(), msg.Work)
 	content := t.content()
 	content.Attributes = msg.Id != "" // a schedule has no ID. It must stay the same after a checkout of its files
 	a, err := content.Attachments(ctx)
@@ -76,15 +76,15 @@ func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api
 	if err != nil {
 		return nil, err
 	}
-	return c.doProgram(ctx, t.Program.cargo(), a, msg, call)
+	return c.doProgram(ctx, t.Program.payload(), a, msg, call)
 }
 
 // doProgram makes a call that contains msg, which has the attachments a. p is their program, or nil.
-func (c *Client) doProgram(ctx context.Context, p *cargo.Program, a cargo.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
-	err = p.OrReleased(ctx, func(p *cargo.Program) (err error) {
+func (c *Client) doProgram(ctx context.Context, p *payload.Program, a payload.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
+	err = p.OrReleased(ctx, func(p *payload.Program) (err error) {
 		sent := a.With(p)
 		msg.Attached = sent.Message
-		r, err = c.farm.Cargo.Do(ctx, call, sent.Parcels)
+		r, err = c.farm.Payload.Do(ctx, call, sent.Parcels)
 		return err
 	})
 	if err == nil {
@@ -124,18 +124,18 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 		return err
 	}
 	for _, call := range calls[1:] {
-		if err := first.Program.cargo().CheckTask(ctx, call.GetSubmit()); err != nil {
+		if err := first.Program.payload().CheckTask(ctx, call.GetSubmit()); err != nil {
 			return err
 		}
-		check.FitCall(ctx, first.Program.cargo(), call.GetSubmit().Work)
+		check.FitCall(ctx, first.Program.payload(), call.GetSubmit().Work)
 		a.AddTo(call.GetSubmit())
 	}
-	return c.doAllProgram(ctx, first.Program.cargo(), a, calls, each)
+	return c.doAllProgram(ctx, first.Program.payload(), a, calls, each)
 }
 
 // doAllProgram is like doProgram for many submissions. Only those of existing tasks get the program of a release.
-func (c *Client) doAllProgram(ctx context.Context, p *cargo.Program, a cargo.Attachments, calls []*api.Call, each func(i int, r *api.Reply)) error {
-	return p.OrReleased(ctx, func(tried *cargo.Program) error {
+func (c *Client) doAllProgram(ctx context.Context, p *payload.Program, a payload.Attachments, calls []*api.Call, each func(i int, r *api.Reply)) error {
+	return p.OrReleased(ctx, func(tried *payload.Program) error {
 		if tried != p {
 			earlier := a.With(tried).Message
 			for _, call := range calls {
@@ -144,7 +144,7 @@ func (c *Client) doAllProgram(ctx context.Context, p *cargo.Program, a cargo.Att
 				}
 			}
 		}
-		return c.farm.Cargo.DoAll(ctx, calls, a.Parcels, each)
+		return c.farm.Payload.DoAll(ctx, calls, a.Parcels, each)
 	})
 }
 
@@ -161,7 +161,7 @@ func (c *Client) runAttachedAsync(ctx context.Context, t *Task, msg *api.Submit,
 		return err
 	}
 	go func() {
-		r, err := c.doProgram(ctx, t.Program.cargo(), a, msg, conn.SubmitCall(ctx, msg))
+		r, err := c.doProgram(ctx, t.Program.payload(), a, msg, conn.SubmitCall(ctx, msg))
 		if err == nil {
 			err = checkKeyOwner(msg, r.GetTask())
 		}

@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/program/gobuild"
 	"farm/internal/work/kinds"
-	"farm/tasks/internal/cargo"
+	"farm/tasks/internal/payload"
 )
 
 // BuildOptions configure Client.Build. The zero value has the defaults.
@@ -44,7 +44,7 @@ func (c *Client) Build(ctx context.Context, dir string, o BuildOptions) (*Progra
 	if err != nil {
 		return nil, err
 	}
-	p, err := cargo.Built(ctx, source, built)
+	p, err := payload.Built(ctx, source, built)
 	if err != nil {
 		return nil, fmt.Errorf("build %s: %w", dir, err)
 	}

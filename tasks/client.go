@@ -14,9 +14,9 @@ import (
 	"farm/internal/api"
 	"farm/internal/credential"
 	"farm/internal/work/taskopts"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // Limits of a client.
@@ -92,7 +92,7 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 		return nil, err
 	}
 	opened.DefaultEngine = engine
-	farm := record.Farm{Conn: opened, Cargo: cargo.NewCarrier(opened, NewID())}
+	farm := record.Farm{Conn: opened, Payload: payload.NewCarrier(opened, NewID())}
 	return &Client{conn: opened, farm: farm, stepCredit: semaphore.NewWeighted(maxWaitingBytes)}, nil
 }
 

@@ -11,8 +11,8 @@ import (
 	"farm/internal/command/argv"
 	"farm/internal/command/shell"
 	"farm/internal/work/kinds"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
+	"farm/tasks/internal/payload"
 )
 
 // CommandOutput returns the standard output of a command from its result. That result is a JSON string if
@@ -27,7 +27,7 @@ func CommandOutput(result json.RawMessage) ([]byte, error) {
 
 // addProcess adds to a submission the fields that only programs and commands have, except the attachments.
 func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
-	if err := cmp.Or(t.checkProcess(), cargo.CheckShell(t.Command, t.Shell, t.Bash)); err != nil {
+	if err := cmp.Or(t.checkProcess(), payload.CheckShell(t.Command, t.Shell, t.Bash)); err != nil {
 		return conn.Invalid(err)
 	}
 	grants, err := kinds.GrantNeeds(t.Grants)
@@ -54,7 +54,7 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	if err := t.addMethod(s); err != nil {
 		return conn.Invalid(err)
 	}
-	w.Env, err = cargo.Environment(t.Env)
+	w.Env, err = payload.Environment(t.Env)
 	return err
 }
 
@@ -92,7 +92,7 @@ func (t *Task) readProcess(s *api.Submit) {
 		}
 		t.readArguments(s)
 	case kinds.Command:
-		t.Command, t.Env = w.GetArgv(), cargo.Variables(w.GetEnv())
+		t.Command, t.Env = w.GetArgv(), payload.Variables(w.GetEnv())
 	default:
 		return
 	}
@@ -125,7 +125,7 @@ func (t *Task) commandArgs() ([]string, error) {
 	if !t.Shell && !t.Bash {
 		return t.Command, nil
 	}
-	_, script := cargo.ScriptPrograms(t.Command)
+	_, script := payload.ScriptPrograms(t.Command)
 	args, err := shell.Line{Command: []string{script}, Shell: t.Shell, Bash: t.Bash, Env: t.Env}.Args()
 	if err != nil {
 		return nil, err

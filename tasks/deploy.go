@@ -14,8 +14,8 @@ import (
 	"farm/internal/program/deploycheck"
 	"farm/internal/value/schema"
 	"farm/internal/work/kinds"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
+	"farm/tasks/internal/payload"
 )
 
 const (
@@ -95,7 +95,7 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if d.Program == nil {
 		return nil, fmt.Errorf("%w: a deployment needs a Program", ErrInvalid)
 	}
-	if err := d.Program.cargo().CheckMethods(); err != nil {
+	if err := d.Program.payload().CheckMethods(); err != nil {
 		return nil, err
 	}
 	program, parcels, err := c.deployedProgram(ctx, d)
@@ -111,14 +111,14 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 		return nil, err
 	}
 	next := service{parcels: parcels, force: d.Force, accept: d.Accept, warnings: warnings}
-	next.readers = sync.OnceValue(func() cargo.Readers { return d.Program.cargo().Readers(ctx) })
-	if err := d.Program.cargo().Annotate(ctx, description); err != nil {
+	next.readers = sync.OnceValue(func() payload.Readers { return d.Program.payload().Readers(ctx) })
+	if err := d.Program.payload().Annotate(ctx, description); err != nil {
 		next.refusals = []string{"source: farm cannot check its constants: " + err.Error() + ": keep the folder of the program until it is deployed"}
 	}
-	if err := d.Program.cargo().MarkSpareTypes(ctx, description); err != nil {
+	if err := d.Program.payload().MarkSpareTypes(ctx, description); err != nil {
 		next.warnings = append(next.warnings, "the check does not know which types the program uses: "+err.Error())
 	}
-	origin := d.Program.cargo().Origin(ctx)
+	origin := d.Program.payload().Origin(ctx)
 	deploycheck.AddSignatures(description, origin.Signatures)
 	deploycheck.MarkReads(description, origin.Reads)
 	deploycheck.MarkRemovers(description, origin.Removers)
@@ -136,7 +136,7 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 }
 
 // deployedProgram returns the program of a deployment as a call of its methods would bring it.
-func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit, []*cargo.Parcel, error) {
+func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit, []*payload.Parcel, error) {
 	t := Task{Program: d.Program, Shared: d.Shared, Files: d.Files, Grants: d.Grants, Args: d.Args, Labels: d.Labels,
 		CPUs: d.CPUs, Memory: d.Memory, Resources: d.Resources}
 	msg, err := t.request(false)
@@ -152,7 +152,7 @@ func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit
 }
 
 // describe runs the task in which a program describes itself.
-func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*cargo.Parcel) (*schema.Description, error) {
+func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*payload.Parcel) (*schema.Description, error) {
 	msg := proto.CloneOf(program)
 	msg.Id, msg.Work.Call = "deploy-"+NewID(), schema.DescribeCall
 	msg.Needs = kinds.WithLevel(msg.Needs, kinds.DeploymentsLevel)
@@ -189,7 +189,7 @@ func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*c
 // submitDespitePause submits a task to the default queue. While that is paused, the task gets a new
 // queue with the name of its ID, so that an operator can deploy a fix before the calls resume. A
 // token that is limited to some queues has no way around their pause.
-func (c *Client) submitDespitePause(ctx context.Context, msg *api.Submit, parcels []*cargo.Parcel) error {
+func (c *Client) submitDespitePause(ctx context.Context, msg *api.Submit, parcels []*payload.Parcel) error {
 	q, err := c.Queue(ctx, DefaultQueue)
 	if err != nil {
 		return err
@@ -197,11 +197,11 @@ func (c *Client) submitDespitePause(ctx context.Context, msg *api.Submit, parcel
 	if q.Paused {
 		aside := proto.CloneOf(msg)
 		aside.Queue = msg.Id
-		if _, err := c.farm.Cargo.Do(ctx, conn.SubmitCall(ctx, aside), parcels); !errors.Is(err, ErrDenied) {
+		if _, err := c.farm.Payload.Do(ctx, conn.SubmitCall(ctx, aside), parcels); !errors.Is(err, ErrDenied) {
 			return err
 		}
 	}
-	_, err = c.farm.Cargo.Do(ctx, conn.SubmitCall(ctx, msg), parcels)
+	_, err = c.farm.Payload.Do(ctx, conn.SubmitCall(ctx, msg), parcels)
 	return err
 }
 

@@ -12,7 +12,7 @@ func (c *Client) checkOnces(ctx context.Context, p *Program, msg *api.Submit) er
 	if msg.Namespace == "" {
 		return nil
 	}
-	refusal := p.cargo().CheckOnces(ctx, msg.Work.Call)
+	refusal := p.payload().CheckOnces(ctx, msg.Work.Call)
 	if refusal != nil && msg.Id != "" {
 		_, noTask := c.Get(ctx, msg.Id)
 		step, _ := c.findStep(ctx, msg.Id, false)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/tasks/internal/cargo"
+	"farm/tasks/internal/payload"
 )
 
 // A version inherits no setting, so a forgotten flag changes all calls. This file refuses that.
@@ -61,7 +61,7 @@ func flagsForKeys[V any](flag string, values map[string]V) []string {
 
 // droppedSettings refuses each setting that the next version lacks, if its loss can change a result. One warning
 // names the other dropped settings. readers is nil for a rollback, which restores the settings together with their code.
-func droppedSettings(present, next version, readers func() cargo.Readers) (refusals, warnings []string) {
+func droppedSettings(present, next version, readers func() payload.Readers) (refusals, warnings []string) {
 	before, now := present.flags(), next.flags()
 	hasFiles := next.GetProgram().GetAttached().GetShared() != nil
 	dropped := slices.DeleteFunc(slices.Clone(before), func(flag string) bool {
@@ -93,7 +93,7 @@ func countFiles(flags []string) int {
 // changesResults reports whether a call could notice the loss of a setting. Labels and resources only decide
 // where and when it runs. A file can give way to a file with another name, as the rates of January do
 // to those of February, unless the code or an argument still has the old name.
-func changesResults(flag string, readers func() cargo.Readers, replacesFiles bool, args map[string]string) bool {
+func changesResults(flag string, readers func() payload.Readers, replacesFiles bool, args map[string]string) bool {
 	switch kind, name, _ := strings.Cut(flag, " "); kind {
 	case "--arg":
 		return readers().MayReadArg(name)

@@ -14,7 +14,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/program/deploycheck"
 	"farm/internal/value/schema"
-	"farm/tasks/internal/cargo"
+	"farm/tasks/internal/payload"
 )
 
 // This file checks the new versions of a deployment or rollback against the present ones, and asks the farm to switch.
@@ -29,8 +29,8 @@ const (
 // service has a new version for each of its patterns.
 type service struct {
 	versions []version
-	parcels  []*cargo.Parcel
-	readers  func() cargo.Readers // nil for a rollback
+	parcels  []*payload.Parcel
+	readers  func() payload.Readers // nil for a rollback
 	// These findings do not depend on the present versions.
 	refusals, warnings []string
 
@@ -130,10 +130,10 @@ func (c *Client) replace(ctx context.Context, present []*api.Deployment, next se
 	msg := parts[0]
 	msg.Others = parts[1:]
 	call := &api.Call{Op: &api.Call_Deploy{Deploy: msg}}
-	r, err := c.farm.Cargo.Do(ctx, call, next.parcels)
+	r, err := c.farm.Payload.Do(ctx, call, next.parcels)
 	if next.force && errors.Is(err, ErrConflict) { // the first request has only asked what force overrides
 		refusals, msg.Force = append(refusals, err.Error()), true
-		r, err = c.farm.Cargo.Do(ctx, call, next.parcels)
+		r, err = c.farm.Payload.Do(ctx, call, next.parcels)
 	}
 	if err != nil {
 		return nil, err
@@ -190,7 +190,7 @@ func (v version) undoes(present *api.Deployment) bool {
 }
 
 // compareVersions returns the request for a version, and the verdict about it. present can be nil.
-func compareVersions(present *api.Deployment, next version, readers func() cargo.Readers) (msg *api.Deploy, v deploycheck.Verdict, err error) {
+func compareVersions(present *api.Deployment, next version, readers func() payload.Readers) (msg *api.Deploy, v deploycheck.Verdict, err error) {
 	var before *schema.Description
 	var unreadable error
 	if present != nil {

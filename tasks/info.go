@@ -14,10 +14,10 @@ import (
 	"farm/internal/command/argv"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // State is the state of a task. Succeeded, Failed and Cancelled are final.
@@ -779,7 +779,7 @@ func newStatus(s *api.Status) *Status {
 			out.Time = unixTime(n.Clock - n.ClockAhead)
 		}
 	}
-	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), cargo.FileSpace(s)
+	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), payload.FileSpace(s)
 	out.Retention = newRetention(s.GetRetention())
 	out.HeldBackBy, out.RestoredFrom = heldBackBy(out), unixTime(s.GetRestoredFrom())
 	for _, q := range s.GetQueues() {

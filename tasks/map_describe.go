@@ -7,10 +7,10 @@ import (
 	"farm/internal/command/argv"
 	"farm/internal/command/shell"
 	"farm/internal/work/kinds"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // describe is the first stage of a job: it translates the map for the others. Package internal/job has them in order.
@@ -18,7 +18,7 @@ func (r *MapRun) describe() *describe.Map {
 	s := &r.spec
 	m := &describe.Map{
 		ID: r.ID, Inputs: r.inputs, Findings: &r.findings, Kind: s.kind(), Spec: s.jobSpec(), Task: r.submission, BeginFold: r.beginFold,
-		Program: s.Program.cargo(), Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Args: s.Args, Here: s.Here, Reuse: s.Reuse,
+		Program: s.Program.payload(), Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Args: s.Args, Here: s.Here, Reuse: s.Reuse,
 		Shared: s.Shared, Files: s.Files, Grants: s.Grants, InputFiles: s.InputFiles, InputDir: s.InputDir,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter, Speculate: s.Speculate, IgnoreChanges: s.IgnoreChanges,
 	}
@@ -29,9 +29,9 @@ func (r *MapRun) describe() *describe.Map {
 	}
 	valuesOfMap.Copy(&m.Options, s)
 	if s.Supplied != nil {
-		m.Supplied = cargo.Store{}
+		m.Supplied = payload.Store{}
 		for name, file := range s.Supplied {
-			m.Supplied[name] = cargo.SuppliedFile(file)
+			m.Supplied[name] = payload.SuppliedFile(file)
 		}
 	}
 	return m
@@ -48,7 +48,7 @@ func (s *Map) jobSpec() *api.JobSpec {
 		spec.Leftovers = api.LeftoversOf(spec.Kind, !s.DiscardFiles && !s.Here)
 	}
 	if !spec.GetsProducts() {
-		spec.Parameters = s.Program.cargo().Parameters(s.Call)
+		spec.Parameters = s.Program.payload().Parameters(s.Call)
 	}
 	spec.Argv = s.Command
 	if s.Shell {

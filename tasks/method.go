@@ -11,7 +11,7 @@ import (
 	"farm/internal/value"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/tasks/internal/cargo"
+	"farm/tasks/internal/payload"
 )
 
 // maxPlainArguments is the greatest size of the arguments that travel in the request itself, in bytes.
@@ -19,8 +19,8 @@ const maxPlainArguments = 128 << 10
 
 // arguments are the encoded arguments of a method.
 type arguments struct {
-	plain [][]byte      // nil if they are too large even for a subtask
-	large *cargo.Parcel // travels instead of plain, unless it is nil
+	plain [][]byte        // nil if they are too large even for a subtask
+	large *payload.Parcel // travels instead of plain, unless it is nil
 }
 
 // Method returns a task that calls a deployed method, such as "Account.Deposit". Set Task.Namespace and further options,
@@ -78,7 +78,7 @@ func encodeArguments(args []any) (*arguments, error) {
 	case size > protocol.MaxArguments:
 		return nil, fmt.Errorf("%w: the arguments have %d bytes, the limit is %d", ErrLimit, size, protocol.MaxArguments)
 	case size > maxPlainArguments:
-		large, err := cargo.Arguments(list)
+		large, err := payload.Arguments(list)
 		if size > taskopts.MaxSubmissionBytes {
 			list = nil
 		}
@@ -125,7 +125,7 @@ func (t *Task) inlineArguments() error {
 // readArguments is the reverse of addMethod.
 func (t *Task) readArguments(s *api.Submit) {
 	if s.GetWork().GetIsMessage() {
-		t.arguments = &arguments{plain: s.Work.Encoded, large: cargo.StoredArguments(s.Attached.GetInput())}
+		t.arguments = &arguments{plain: s.Work.Encoded, large: payload.StoredArguments(s.Attached.GetInput())}
 	}
 }
 

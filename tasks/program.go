@@ -3,15 +3,15 @@ package tasks
 import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
-	"farm/tasks/internal/cargo"
+	"farm/tasks/internal/payload"
 )
 
 // Program is a compiled Go package, for Task.Program and Map.Program. Later changes of its folder do not
 // change it. It is safe for concurrent use, also with other clients, and needs no Close.
-type Program struct{ built cargo.Program }
+type Program struct{ built payload.Program }
 
-// cargo returns the executables of the program, or nil if p is nil.
-func (p *Program) cargo() *cargo.Program {
+// payload returns the executables of the program, or nil if p is nil.
+func (p *Program) payload() *payload.Program {
 	if p == nil {
 		return nil
 	}
@@ -19,7 +19,7 @@ func (p *Program) cargo() *cargo.Program {
 }
 
 // storedProgram returns a program of which only the farm has the bytes.
-func storedProgram(list []*api.Executable) *Program { return &Program{*cargo.Stored(list)} }
+func storedProgram(list []*api.Executable) *Program { return &Program{*payload.Stored(list)} }
 
 // Archs returns the architectures for which the program is compiled, sorted.
 func (p *Program) Archs() []string { return p.built.Archs() }

@@ -8,7 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/value"
 	"farm/internal/work/kinds"
-	"farm/tasks/internal/cargo"
+	"farm/tasks/internal/payload"
 )
 
 // TaskInput is the code and the data with which a task was submitted. Task describes the fields.
@@ -46,7 +46,7 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 		Handler: w.GetHandler(), Input: w.GetInput(), Args: w.GetArgs(), Files: r.GetWork().GetFiles()}
 	attached := r.GetWork().GetAttached()
 	program := storedProgram(attached.GetProgram())
-	in.Env, in.KeepFiles, in.Archs = cargo.Variables(w.GetEnv()), w.KeepsFiles(), program.Archs()
+	in.Env, in.KeepFiles, in.Archs = payload.Variables(w.GetEnv()), w.KeepsFiles(), program.Archs()
 	in.ProgramBytes, in.SharedBytes, in.InputBytes = program.Size(), int64(attached.GetShared().GetSize()), int64(attached.GetInput().GetSize())
 	in.KeepFailedFiles = w.GetKeepFailedFiles()
 	in.Argv = w.GetArgv()

@@ -15,9 +15,9 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/testutil/faketime"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/fake"
 	"farm/tasks/internal/job/send"
+	"farm/tasks/internal/payload"
 )
 
 // fakeStore is a node that stores chunks, and accepts each task whose chunks it has.
@@ -171,8 +171,8 @@ func TestUploadsSurviveRefusalsAndEndedLeases(t *testing.T) {
 		{"a new leader", func(s *fakeStore) {
 			s.refusals = []*api.Error{{Code: api.Code_NOT_LEADER}, {Code: api.Code_UNAVAILABLE}}
 		}, 1, nil, ""},
-		{"ended leases", func(s *fakeStore) { s.losses = cargo.MaxUploads - 1 }, cargo.MaxUploads, nil, ""},
-		{"a link that is too slow", func(s *fakeStore) { s.losses = cargo.MaxUploads }, cargo.MaxUploads, ErrUnavailable, "--grant"},
+		{"ended leases", func(s *fakeStore) { s.losses = payload.MaxUploads - 1 }, payload.MaxUploads, nil, ""},
+		{"a link that is too slow", func(s *fakeStore) { s.losses = payload.MaxUploads }, payload.MaxUploads, ErrUnavailable, "--grant"},
 		{"no room", func(s *fakeStore) { s.space = size / 2 }, 0, ErrLimit, "--grant"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

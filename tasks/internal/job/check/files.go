@@ -13,8 +13,8 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/work/warning"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
+	"farm/tasks/internal/payload"
 )
 
 // Limits of a map with input files.
@@ -54,7 +54,7 @@ func (m *Plan) listFiles(ctx context.Context) (*InputFiles, error) {
 		size += len(input)
 		if len(f.Inputs) == MaxFileInputs || size > maxFileInputBytes {
 			return nil, fmt.Errorf("%w: a map with input files can have %d inputs with %d MiB of JSON: divide it, or %s",
-				conn.ErrLimit, MaxFileInputs, maxFileInputBytes>>20, cargo.UseGrantedFolder)
+				conn.ErrLimit, MaxFileInputs, maxFileInputBytes>>20, payload.UseGrantedFolder)
 		}
 		position := uint64(len(f.Inputs))
 		p, entries, err := m.ScanInput(position, input)
@@ -84,7 +84,7 @@ func hashOfNames(entries []bundle.Entry) chunk.Hash {
 }
 
 // ScanInput returns the bundle of an input and its entries, or nil if the input has no files.
-func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*cargo.Parcel, []bundle.Entry, error) {
+func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*payload.Parcel, []bundle.Entry, error) {
 	what := "the files of " + warning.InputName(position)
 	paths, err := m.InputFiles(input)
 	if err != nil {
@@ -102,7 +102,7 @@ func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*cargo.Parcel,
 			return nil, nil, fmt.Errorf("%s: %w", what, err)
 		}
 	}
-	p, err := cargo.ScanParcel(what, sources, m.Attributes)
+	p, err := payload.ScanParcel(what, sources, m.Attributes)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,7 +110,7 @@ func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*cargo.Parcel,
 	if err := bundle.CheckApart(entries, m.Attachments.Shared); err != nil {
 		return nil, nil, conn.Invalid(fmt.Errorf("%s: %w", what, err))
 	}
-	return p, entries, cargo.Content{Grants: m.Grants}.CheckGrants(entries)
+	return p, entries, payload.Content{Grants: m.Grants}.CheckGrants(entries)
 }
 
 // checkSpace returns ErrLimit if the farm cannot store the files that the job does not have yet.
@@ -129,14 +129,14 @@ func (m *Plan) checkSpace(ctx context.Context) error {
 	case !errors.Is(err, conn.ErrNotFound):
 		return err
 	default:
-		if bytes, err = m.farm.Cargo.MissingBytes(ctx, m.Attachments.Parcels); err != nil {
+		if bytes, err = m.farm.Payload.MissingBytes(ctx, m.Attachments.Parcels); err != nil {
 			return err
 		}
 	}
 	for _, n := range stored {
 		bytes += n
 	}
-	return m.farm.Cargo.CheckSpace(ctx, bytes)
+	return m.farm.Payload.CheckSpace(ctx, bytes)
 }
 
 // followJob takes over the choices of a continued job, because its tasks and their bundles must stay the same.

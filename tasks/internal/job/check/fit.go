@@ -15,9 +15,9 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/internal/work/warning"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // A map fits each input to the parameters of its function, as the command does when it reads a JSON file: the key
@@ -139,7 +139,7 @@ func (m *Plan) MatchTask(t *api.Task, first uint64, inputs []json.RawMessage) bo
 }
 
 // FitCall fits the inputs of a single task to the function of its program, which can be nil. Workers do that for cells.
-func FitCall(ctx context.Context, p *cargo.Program, w *api.Work) {
+func FitCall(ctx context.Context, p *payload.Program, w *api.Work) {
 	var inputs []json.RawMessage
 	for _, input := range w.Inputs {
 		inputs = append(inputs, input)

@@ -11,10 +11,10 @@ import (
 	"farm/internal/command/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // checkFields returns an error if the fields contradict each other.
@@ -22,7 +22,7 @@ func checkFields(s *describe.Map) error {
 	k := s.Kind
 	parts := kinds.HandlerName.If(s.Spec.Handler != "") | kinds.Executables.If(s.Program != nil) | kinds.Argv.If(len(s.Command) > 0 || s.Shell || s.Bash) |
 		kinds.Env.If(len(s.Env) > 0) | kinds.Bundles.If(len(s.Shared) > 0 || s.InputFiles != nil) | kinds.KeptFiles.If(s.Spec.KeepFiles) | kinds.Grants.If(len(s.Grants) > 0)
-	if err := cmp.Or(k.Check(parts), cargo.CheckShell(s.Command, s.Shell, s.Bash), checkHere(s)); err != nil {
+	if err := cmp.Or(k.Check(parts), payload.CheckShell(s.Command, s.Shell, s.Bash), checkHere(s)); err != nil {
 		return err
 	}
 	switch {

@@ -17,10 +17,10 @@ import (
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
 	"farm/internal/work/warning"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // Plan is a map that has passed the check, with all that the check has found out.
@@ -40,11 +40,11 @@ type Plan struct {
 
 	earlier earlierJobs // of a stage of a pipeline
 
-	Source      string            // cell of the job, or of its fold
-	Template    *argv.Template    // of a command
-	Attachments cargo.Attachments // of the job
-	Listed      *InputFiles       // nil without Map.InputFiles
-	Attributes  bool              // the files keep their modes and the order of their times
+	Source      string              // cell of the job, or of its fold
+	Template    *argv.Template      // of a command
+	Attachments payload.Attachments // of the job
+	Listed      *InputFiles         // nil without Map.InputFiles
+	Attributes  bool                // the files keep their modes and the order of their times
 }
 
 // Map checks a map that is about to start.
@@ -91,7 +91,7 @@ func (m *Plan) load(ctx context.Context) error {
 	if _, err := kinds.GrantNeeds(m.Grants); err != nil {
 		return conn.Invalid(err)
 	}
-	if _, err := cargo.Environment(m.Env); err != nil {
+	if _, err := payload.Environment(m.Env); err != nil {
 		return err
 	}
 	if m.Here {
@@ -109,7 +109,7 @@ func (m *Plan) load(ctx context.Context) error {
 	if err := m.followJob(ctx); err != nil {
 		return err
 	}
-	content := cargo.Content{Program: m.Program, Shared: m.Shared, Files: m.Files, Grants: m.Grants, Attributes: m.Attributes, Store: m.Supplied}
+	content := payload.Content{Program: m.Program, Shared: m.Shared, Files: m.Files, Grants: m.Grants, Attributes: m.Attributes, Store: m.Supplied}
 	if m.Program == nil {
 		t, err := m.parseTemplate(&content)
 		if err != nil {
@@ -144,7 +144,7 @@ func (m *Plan) loadHere(ctx context.Context) error {
 }
 
 // parseTemplate returns the template of a map's command line. It adds the programs of the line to content.
-func (m *Plan) parseTemplate(content *cargo.Content) (*argv.Template, error) {
+func (m *Plan) parseTemplate(content *payload.Content) (*argv.Template, error) {
 	t, err := shell.Template(m.Command, m.Shell, m.Bash)
 	if err != nil {
 		return nil, conn.Invalid(err)
@@ -156,9 +156,9 @@ func (m *Plan) parseTemplate(content *cargo.Content) (*argv.Template, error) {
 	command := m.Command
 	if (m.Shell || m.Bash) && m.Supplied == nil {
 		command = make([]string, 1)
-		content.Scripted, command[0] = cargo.ScriptPrograms(m.Command)
+		content.Scripted, command[0] = payload.ScriptPrograms(m.Command)
 	}
-	if t, err = shell.Template(cargo.CommandLine(command, content.Command), m.Shell, m.Bash); err != nil {
+	if t, err = shell.Template(payload.CommandLine(command, content.Command), m.Shell, m.Bash); err != nil {
 		return nil, conn.Invalid(err)
 	}
 	return t, nil
@@ -166,7 +166,7 @@ func (m *Plan) parseTemplate(content *cargo.Content) (*argv.Template, error) {
 
 // JobSpec returns the description of the job for the farm. attached are the attachments of the plan, or the same with the
 // program that an earlier release has built.
-func (m *Plan) JobSpec(attached cargo.Attachments) *api.JobSpec {
+func (m *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
 	spec := proto.CloneOf(m.Spec)
 	spec.Source, spec.Attached, spec.FileAttributes = m.Source, attached.Message, m.Attributes
 	spec.Signature = m.storedSignature()

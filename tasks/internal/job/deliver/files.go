@@ -186,7 +186,7 @@ func (s *saver) saveNext(r *transfer.Reader, o bundle.Origin) error {
 // flush waits for the written files, counts them, and returns their conflicts.
 func (s *saver) flush() (map[bundle.Origin][]Conflict, error) {
 	done, err := s.dir.Flush()
-	s.farm.Cargo.CountSaved(done.Files, done.Bytes)
+	s.farm.Payload.CountSaved(done.Files, done.Bytes)
 	conflicts := map[bundle.Origin][]Conflict{}
 	for _, c := range done.Conflicts {
 		conflicts[c.Origin] = append(conflicts[c.Origin], Conflict{Name: c.Name, Path: c.Path(), Holder: c.Holder, Existing: c.Existing})

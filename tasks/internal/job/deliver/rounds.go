@@ -36,7 +36,7 @@ func FilesOfRounds(ctx context.Context, farm record.Farm, list []*api.LoopFiles,
 		r.Next()
 	}
 	done, flushErr := dir.Flush()
-	farm.Cargo.CountSaved(done.Files, done.Bytes)
+	farm.Payload.CountSaved(done.Files, done.Bytes)
 	if err == nil && len(done.Conflicts) > 0 {
 		err = fmt.Errorf("%w: %s has %d of them, such as %q", ErrFileConflict, path, len(done.Conflicts), done.Conflicts[0].Path())
 	}

@@ -9,7 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/tasks/internal/cargo"
+	"farm/tasks/internal/payload"
 )
 
 // Limits of a batch, which is the inputs of one task. Package tasks exports and describes them.
@@ -34,7 +34,7 @@ type Map struct {
 
 	// The options that decide what the client itself does.
 	Options     taskopts.Values
-	Program     *cargo.Program
+	Program     *payload.Program
 	Command     []string
 	Shell, Bash bool
 	Env, Args   map[string]string
@@ -44,7 +44,7 @@ type Map struct {
 	Grants      []string
 	InputFiles  func(json.RawMessage) ([]string, error)
 	InputDir    string
-	Supplied    cargo.Store
+	Supplied    payload.Store
 	Chunk       int
 	Concurrency int
 	StopAfter   int

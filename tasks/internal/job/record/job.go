@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
+	"farm/tasks/internal/payload"
 )
 
 // Farm makes the calls of one client.
 type Farm struct {
-	Conn  *conn.Conn
-	Cargo *cargo.Carrier
+	Conn    *conn.Conn
+	Payload *payload.Carrier
 }
 
 // Job is the record of a job. Its pointer is nil only in the zero value.
@@ -54,8 +54,8 @@ func (f Farm) Job(ctx context.Context, id string) (Job, error) {
 }
 
 // OpenJob creates a job, or returns the existing one. parcels are the values to which the attachments of its spec refer.
-func (f Farm) OpenJob(ctx context.Context, q *api.OpenJob, parcels []*cargo.Parcel) (Job, error) {
-	r, err := f.Cargo.Do(ctx, &api.Call{Op: &api.Call_OpenJob{OpenJob: q}}, parcels)
+func (f Farm) OpenJob(ctx context.Context, q *api.OpenJob, parcels []*payload.Parcel) (Job, error) {
+	r, err := f.Payload.Do(ctx, &api.Call{Op: &api.Call_OpenJob{OpenJob: q}}, parcels)
 	if err != nil {
 		return Job{}, fmt.Errorf("open job %s: %w", q.Id, err)
 	}

@@ -9,10 +9,10 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // maxBatchWait is how long an incomplete batch waits for more inputs.
@@ -164,14 +164,14 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 	}
 	msg.Awaited = !b.plan.Detached || taskopts.IsAwaited(ctx)
 	b.plan.Attachments.AskForAttributes(msg)
-	cargo.AskForSize(msg, b.plan.Attachments.Parcels...)
+	payload.AskForSize(msg, b.plan.Attachments.Parcels...)
 	if b.folders.dir != "" && b.plan.Template != nil && b.plan.Attributes {
 		if err := b.folders.addTo(msg, b.plan.Template, b.batch[0]); err != nil {
 			return nil, err
 		}
 	}
 	if len(msg.Work.Folders) > 0 {
-		cargo.NeedAttributes(msg)
+		payload.NeedAttributes(msg)
 	}
 	if b.folderNeed != "" {
 		msg.Needs = append(msg.Needs, b.folderNeed)

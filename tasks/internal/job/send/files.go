@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
+	"farm/tasks/internal/payload"
 )
 
 // A group is the tasks whose files travel together. It has at most groupBytes, unless one input has more. A
@@ -25,26 +25,26 @@ const (
 type fileSender struct {
 	*batcher
 	accepted func(*mapTask) // gets each task when it is durable, in their order
-	progress *cargo.Meter
+	progress *payload.Meter
 
 	// The present group.
 	group   []*mapTask
 	calls   []*api.Call
-	parcels []*cargo.Parcel // for each task; nil if it has no files
+	parcels []*payload.Parcel // for each task; nil if it has no files
 	bytes   int64
 	exists  bool // the job already has these tasks, so the farm only compares them
 }
 
 // sendWithFiles submits all inputs, as far ahead of the results as flow allows if there is one.
 func (b *batcher) sendWithFiles(ctx context.Context, accepted func(*mapTask)) error {
-	s := &fileSender{batcher: b, accepted: accepted, progress: b.farm.Cargo.Expect(b.plan.Listed.Bytes)}
+	s := &fileSender{batcher: b, accepted: accepted, progress: b.farm.Payload.Expect(b.plan.Listed.Bytes)}
 	defer s.progress.Close()
 	return b.sendAll(ctx, s)
 }
 
 // compareFiles returns ErrConflict if the existing job has other inputs, or other files for them.
 func (b *batcher) compareFiles(ctx context.Context, inputs *describe.Feed) error {
-	s := &fileSender{batcher: b, accepted: func(*mapTask) {}, progress: b.farm.Cargo.Expect(0)}
+	s := &fileSender{batcher: b, accepted: func(*mapTask) {}, progress: b.farm.Payload.Expect(0)}
 	err := b.continueJob(ctx, inputs, func(ctx context.Context) error {
 		if b.found {
 			return s.add(ctx)
@@ -84,9 +84,9 @@ func (s *fileSender) add(ctx context.Context) error {
 	}
 	switch {
 	case p.IsLarge():
-		cargo.AskForSize(msg, p)
+		payload.AskForSize(msg, p)
 	case p.HasAttributes():
-		cargo.NeedAttributes(msg)
+		payload.NeedAttributes(msg)
 	}
 	task := s.newMapTask()
 	if s.pace.flow != nil {
@@ -106,8 +106,8 @@ func (s *fileSender) flush(ctx context.Context) error {
 	if len(s.group) == 0 {
 		return nil
 	}
-	ctx = cargo.ForJob(ctx, s.plan.ID)
-	var parcels []*cargo.Parcel
+	ctx = payload.ForJob(ctx, s.plan.ID)
+	var parcels []*payload.Parcel
 	for _, p := range s.parcels {
 		if p != nil {
 			parcels = append(parcels, p)
@@ -133,7 +133,7 @@ func (s *fileSender) flush(ctx context.Context) error {
 }
 
 // submit makes the calls of the group, whose parcels have their manifests.
-func (s *fileSender) submit(ctx context.Context, parcels []*cargo.Parcel) (err error) {
+func (s *fileSender) submit(ctx context.Context, parcels []*payload.Parcel) (err error) {
 	calls := s.calls
 	if s.exists {
 		return s.explain(calls, s.compareGroup(ctx, parcels))
@@ -142,17 +142,17 @@ func (s *fileSender) submit(ctx context.Context, parcels []*cargo.Parcel) (err e
 		if calls, parcels, err = s.offer(ctx); err != nil || len(calls) == 0 {
 			return s.explain(s.calls, err)
 		}
-		if err := s.farm.Cargo.Upload(ctx, parcels, s.progress); err != nil {
+		if err := s.farm.Payload.Upload(ctx, parcels, s.progress); err != nil {
 			return err
 		}
 	}
-	return s.explain(calls, s.farm.Cargo.DoAll(ctx, calls, parcels, func(int, *api.Reply) {}))
+	return s.explain(calls, s.farm.Payload.DoAll(ctx, calls, parcels, func(int, *api.Reply) {}))
 }
 
 // read sets the manifests of the group's parcels. If the farm will need the parcels, it also uploads them.
-func (s *fileSender) read(ctx context.Context, parcels []*cargo.Parcel) error {
+func (s *fileSender) read(ctx context.Context, parcels []*payload.Parcel) error {
 	if !s.exists && !s.plan.Reuse {
-		return s.farm.Cargo.Upload(ctx, parcels, s.progress)
+		return s.farm.Payload.Upload(ctx, parcels, s.progress)
 	}
 	for _, p := range parcels {
 		if err := p.DescribeBundle(ctx); err != nil {
@@ -183,7 +183,7 @@ func (s *fileSender) explain(calls []*api.Call, err error) error {
 
 // offer submits the calls of a group without sending files. It returns the calls that the farm has not accepted, with
 // their parcels.
-func (s *fileSender) offer(ctx context.Context) (calls []*api.Call, parcels []*cargo.Parcel, err error) {
+func (s *fileSender) offer(ctx context.Context) (calls []*api.Call, parcels []*payload.Parcel, err error) {
 	copies := make([]*api.Call, len(s.calls))
 	for i, call := range s.calls {
 		copies[i] = proto.CloneOf(call)

@@ -14,10 +14,10 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/read"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // A map can write its files over those of its inputs. When it is continued, these inputs differ from the ones in
@@ -35,14 +35,14 @@ func (s *fileSender) recordSent() {
 }
 
 // compareGroup makes the calls of a group whose tasks exist. parcels are those of its inputs that have files.
-func (s *fileSender) compareGroup(ctx context.Context, parcels []*cargo.Parcel) error {
+func (s *fileSender) compareGroup(ctx context.Context, parcels []*payload.Parcel) error {
 	ignore := func(int, *api.Reply) {}
-	err := s.farm.Cargo.DoAll(ctx, s.calls, parcels, ignore)
+	err := s.farm.Payload.DoAll(ctx, s.calls, parcels, ignore)
 	if !s.plan.Spec.KeepsFiles() || s.plan.Supplied != nil || !errors.Is(err, conn.ErrConflict) {
 		return err
 	}
 	for i := range s.calls {
-		err := s.farm.Cargo.DoAll(ctx, s.calls[i:i+1], parcels, ignore)
+		err := s.farm.Payload.DoAll(ctx, s.calls[i:i+1], parcels, ignore)
 		edited := errors.Is(err, conn.ErrConflict) && s.editedInPlace(ctx, s.calls[i].GetSubmit(), s.parcels[i])
 		if err == nil || edited {
 			continue
@@ -56,7 +56,7 @@ func (s *fileSender) compareGroup(ctx context.Context, parcels []*cargo.Parcel) 
 }
 
 // editedInPlace reports whether a submission differs from the existing task only by that task's own files. p can be nil.
-func (s *fileSender) editedInPlace(ctx context.Context, asked *api.Submit, p *cargo.Parcel) bool {
+func (s *fileSender) editedInPlace(ctx context.Context, asked *api.Submit, p *payload.Parcel) bool {
 	r, err := s.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: asked.Id}}}, false)
 	if err != nil || p == nil {
 		return false

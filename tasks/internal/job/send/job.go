@@ -19,10 +19,10 @@ import (
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/internal/work/warning"
-	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/payload"
 )
 
 // Job is the job of a map, from the view of the client that sends it.
@@ -121,7 +121,7 @@ func (j *Job) open(ctx context.Context) (err error) {
 	if j.plan.Here {
 		j.opened, err = j.openJobHere(ctx)
 	} else {
-		err = j.plan.Program.OrReleased(ctx, func(p *cargo.Program) (err error) {
+		err = j.plan.Program.OrReleased(ctx, func(p *payload.Program) (err error) {
 			attached := j.plan.Attachments.With(p)
 			j.opened, err = j.farm.OpenJob(ctx, &api.OpenJob{Id: j.plan.ID, Run: j.run, Spec: j.plan.JobSpec(attached)}, attached.Parcels)
 			return err

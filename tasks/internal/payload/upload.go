@@ -1,4 +1,4 @@
-package cargo
+package payload
 
 import (
 	"context"
@@ -40,7 +40,7 @@ type Counts struct {
 	SavedFiles, SavedBytes int64
 }
 
-// Carrier moves the cargo of one client. It is safe for concurrent use.
+// Carrier moves the payload of one client. It is safe for concurrent use.
 type Carrier struct {
 	conn  *conn.Conn
 	owner string // name under which the farm counts the unused chunks of this client
