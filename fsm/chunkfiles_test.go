@@ -25,7 +25,7 @@ func TestUnusedChunkFiles(t *testing.T) {
 	var hashes []chunk.Hash
 	for i := range 2*chunkFilesPerPage + 1 {
 		hashes = append(hashes, chunk.Hash{byte(i >> 8), byte(i)})
-		commands = append(commands, &record.Upload{Hash: hashes[i], FileBytes: 10, Ticket: 5})
+		commands = append(commands, &record.Upload{Hash: hashes[i], FileBytes: 10, UploadIndex: 5})
 	}
 	wantUnused := func(when string, want int) {
 		t.Helper()

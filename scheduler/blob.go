@@ -204,7 +204,7 @@ func (s *State) ChunkFileSize(h chunk.Hash) uint64 {
 	return s.blobs.Chunks.Number(blobs.ChunkFileKey(h))
 }
 
-// UploadFence returns the lowest Upload.Ticket that the state accepts.
+// UploadFence returns the lowest Upload.UploadIndex that the state accepts.
 func (s *State) UploadFence() uint64 { return s.blobs.Chunks.Number(record.FenceKey) }
 
 // RoomForUpload returns the refusal that an upload gets because of full disks, or the code OK.

@@ -16,16 +16,16 @@ func TestChunkInAFile(t *testing.T) {
 		want    record.Code
 	}{
 		{&record.RaiseLevel{Level: since.ChunkFiles - 1}, record.OK},
-		{&record.Upload{Hash: h, FileBytes: 100, Ticket: 7}, record.Invalid},
+		{&record.Upload{Hash: h, FileBytes: 100, UploadIndex: 7}, record.Invalid},
 		{&record.FenceUploads{Below: 7}, record.Invalid},
 		{&record.RaiseLevel{Level: since.ChunkFiles}, record.OK},
 		{&record.FenceUploads{Below: 7}, record.OK},
 		{&record.FenceUploads{Below: 3}, record.Duplicate},
-		{&record.Upload{Hash: other, FileBytes: 100, Ticket: 6}, record.Stale},
-		{&record.Upload{Hash: other, FileBytes: chunk.MaxBytes + 1, Ticket: 7}, record.Limit},
-		{&record.Upload{Hash: h, FileBytes: 100, Ticket: 7}, record.OK},
+		{&record.Upload{Hash: other, FileBytes: 100, UploadIndex: 6}, record.Stale},
+		{&record.Upload{Hash: other, FileBytes: chunk.MaxBytes + 1, UploadIndex: 7}, record.Limit},
+		{&record.Upload{Hash: h, FileBytes: 100, UploadIndex: 7}, record.OK},
 		{&record.SetFull{Reason: "no space"}, record.OK},
-		{&record.Upload{Hash: other, FileBytes: 100, Ticket: 7}, record.Limit},
+		{&record.Upload{Hash: other, FileBytes: 100, UploadIndex: 7}, record.Limit},
 	} {
 		if r := s.Step(step.command); r.Code != step.want {
 			t.Fatalf("step %d: %v, want %v", i, r, step.want)

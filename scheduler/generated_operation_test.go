@@ -40,11 +40,11 @@ func (h *history) startNode() bool {
 
 // uploadFile announces a chunk that the nodes have stored beside the log.
 func (h *history) uploadFile() bool {
-	ticket := h.s.UploadFence() + 1
+	uploadIndex := h.s.UploadFence() + 1
 	if h.uses("fenced upload", 3) {
-		h.do(&FenceUploads{Below: ticket + 1})
+		h.do(&FenceUploads{Below: uploadIndex + 1})
 	}
-	return h.send("", &Upload{Hash: KeyOf(oneOf(h, "file", "x", "y")), FileBytes: chunk.MaxBytes, Ticket: ticket})
+	return h.send("", &Upload{Hash: KeyOf(oneOf(h, "file", "x", "y")), FileBytes: chunk.MaxBytes, UploadIndex: uploadIndex})
 }
 
 // restoreBackup continues the history in a new farm.

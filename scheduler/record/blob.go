@@ -347,15 +347,16 @@ func maxValueAt(level uint64) uint64 {
 //	pf/<hash>   the size of a chunk in a file; it replaces the record p/<hash>
 //	pf          the fence
 //
-// The nodes store the file before the leader proposes its Upload. The upload has a ticket, and the state refuses tickets
-// below the fence. So a node knows when a file that it has stored can no longer become part of the state.
+// The nodes store the file before the leader proposes its Upload. The upload has an upload index,
+// and the state refuses upload indexes below the fence. So a node knows when a file that it has
+// stored can no longer become part of the state.
 const (
 	ChunkFilePrefix = "pf/"
 	FenceKey        = "pf"
 )
 
-// FenceUploads raises the fence: from now on, the state refuses chunks in files whose Upload.Ticket is less than Below.
-// It needs the level ChunkFiles.
+// FenceUploads raises the fence: from now on, the state refuses chunks in files whose
+// Upload.UploadIndex is less than Below. It needs the level ChunkFiles.
 type FenceUploads struct{ Below uint64 }
 
 // AppendTo implements Command.
@@ -376,11 +377,11 @@ func (c *Upload) Size() uint64 {
 func (c *Upload) appendFile(b []byte) []byte {
 	b = wire.AppendString(append(b, cmdUploadFile), c.Owner)
 	b = append(b, c.Hash[:]...)
-	return wire.AppendUint(wire.AppendUint(b, c.FileBytes), c.Ticket)
+	return wire.AppendUint(wire.AppendUint(b, c.FileBytes), c.UploadIndex)
 }
 
 func readUploadFile(r *wire.Reader) *Upload {
-	return &Upload{Owner: r.String(), Hash: chunk.Hash(r.Fixed(chunk.HashBytes)), FileBytes: r.Uint(), Ticket: r.Uint()}
+	return &Upload{Owner: r.String(), Hash: chunk.Hash(r.Fixed(chunk.HashBytes)), FileBytes: r.Uint(), UploadIndex: r.Uint()}
 }
 
 // EndUploads removes all chunks without references. It needs the level EndedUploads.

@@ -377,10 +377,10 @@ type Upload struct {
 	Owner string // worker that sends the chunk; for clients empty, or from the level StatedKinds any other name
 	Hash  chunk.Hash
 	Bytes []byte
-	// FileBytes is the size of a chunk that the nodes have stored as a file. It replaces Bytes, and needs a Ticket
-	// and the level ChunkFiles. See blobs/chunks.go.
-	FileBytes uint64
-	Ticket    uint64
+	// FileBytes is the size of a chunk that the nodes have stored as a file. It replaces Bytes, and
+	// needs an UploadIndex and the level ChunkFiles. See blobs/chunks.go.
+	FileBytes   uint64
+	UploadIndex uint64
 }
 
 // AppendTo implements Command.

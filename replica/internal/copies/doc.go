@@ -14,20 +14,22 @@
 //
 // So each chunk of the state is on a majority of the voters, and survives the loss of any minority of disks.
 //
-// # Tickets and the fence
+// # Upload indexes and the fence
 //
-// Between storing and committing, a file looks like one that nobody needs. No timer can tell them apart, because a
-// command can be delayed for any time. So the log decides. An upload has a ticket: the index that the leader had applied
-// when the upload began. The state has a fence, and refuses lower tickets. A node that stores a file promises to keep it
-// until the fence has passed the ticket. If its state then lacks the chunk, that upload has failed for good, or its
-// chunk was removed later.
+// Between storing and committing, a file looks like one that nobody needs. No timer can tell them
+// apart, because a command can be delayed for any time. So the log decides. An upload has an upload
+// index: the index that the leader had applied when the upload began. The state has a fence, and
+// refuses lower upload indexes. A node that stores a file promises to keep it until the fence has
+// passed the upload index. If its state then lacks the chunk, that upload has failed for good, or
+// its chunk was removed later.
 //
-// Promises are only in memory. After a start, a node asks the leader for its index. No earlier ticket is higher,
-// so the node treats that index as a promise for all its files.
+// Promises are only in memory. After a start, a node asks the leader for its index. No earlier
+// upload index is higher, so the node treats that index as a promise for all its files.
 //
-// A node that waits for the fence asks the leader to raise it. The leader keeps the fence below its own running uploads.
-// To change the voters, it pauses uploads and raises the fence above all tickets, also those of earlier leaders. No
-// upload can then commit with a majority of the old voters.
+// A node that waits for the fence asks the leader to raise it. The leader keeps the fence below its
+// own running uploads. To change the voters, it pauses uploads and raises the fence above all
+// upload indexes, also those of earlier leaders. No upload can then commit with a majority of the
+// old voters.
 //
 // # Elsewhere
 //

@@ -69,8 +69,8 @@ type Keeper struct {
 func New(st *raftstore.Store, data *folder.Folder, others, bulk *peers.Pool, life *background.Group, log *slog.Logger) (*Keeper, error) {
 	k := &Keeper{store: st, folder: data, dir: chunkdir.In(data.Dir), peers: others, bulk: bulk, life: life, log: log,
 		window:      semaphore.NewWeighted(uploadWindow),
-		uploads:     uploads{tickets: map[uint64]int{}, windows: map[string]*semaphore.Weighted{}},
-		promises:    promises{tickets: map[chunk.Hash]uint64{}},
+		uploads:     uploads{uploadIndexes: map[uint64]int{}, windows: map[string]*semaphore.Weighted{}},
+		promises:    promises{uploadIndexes: map[chunk.Hash]uint64{}},
 		inventory:   inventory{wake: make(chan struct{}, 1), notFound: make(chan struct{}, 1), hints: map[chunk.Hash]bool{}, lacking: map[chunk.Hash]lack{}, outdated: true, doubted: true},
 		damageFound: make(chan struct{}, 1),
 		unused:      map[chunk.Hash]struct{}{},

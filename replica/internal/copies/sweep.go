@@ -24,24 +24,24 @@ const (
 
 // promises has the files that a node must keep for uploads, whatever its state says.
 type promises struct {
-	mu      sync.Mutex            // also held while a file is removed
-	tickets map[chunk.Hash]uint64 // the highest ticket for each file; the fence has not passed it
-	earlier uint64                // no ticket from before the start of the node is higher; 0 while that is unknown
+	mu            sync.Mutex            // also held while a file is removed
+	uploadIndexes map[chunk.Hash]uint64 // the highest upload index for each file; the fence has not passed it
+	earlier       uint64                // no upload index from before the start of the node is higher; 0 while that is unknown
 }
 
 // give promises to keep files. It must come before they are written.
-func (p *promises) give(ticket uint64, hashes []chunk.Hash) {
+func (p *promises) give(uploadIndex uint64, hashes []chunk.Hash) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, h := range hashes {
-		p.tickets[h] = max(p.tickets[h], ticket)
+		p.uploadIndexes[h] = max(p.uploadIndexes[h], uploadIndex)
 	}
 }
 
 func (p *promises) exist() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.tickets) > 0
+	return len(p.uploadIndexes) > 0
 }
 
 func (p *promises) knowsEarlier() bool {
@@ -50,8 +50,8 @@ func (p *promises) knowsEarlier() bool {
 	return p.earlier != 0
 }
 
-// highest returns the highest ticket that keeps a file. applied must be an index that the leader has confirmed since the
-// start of this node.
+// highest returns the highest upload index that keeps a file. applied must be an index that the
+// leader has confirmed since the start of this node.
 func (p *promises) highest(applied uint64) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,8 +59,8 @@ func (p *promises) highest(applied uint64) uint64 {
 		p.earlier = applied
 	}
 	highest := p.earlier
-	for _, ticket := range p.tickets {
-		highest = max(highest, ticket)
+	for _, uploadIndex := range p.uploadIndexes {
+		highest = max(highest, uploadIndex)
 	}
 	return highest
 }
@@ -69,14 +69,14 @@ func (p *promises) highest(applied uint64) uint64 {
 func (p *promises) expire(fence uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.tickets, func(_ chunk.Hash, ticket uint64) bool { return ticket < fence })
+	maps.DeleteFunc(p.uploadIndexes, func(_ chunk.Hash, uploadIndex uint64) bool { return uploadIndex < fence })
 }
 
 // removeUnlessKept calls remove if a fence has passed all promises for a file, and reports whether it has.
 func (p *promises) removeUnlessKept(h chunk.Hash, fence uint64, remove func(chunk.Hash) error) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.earlier == 0 || max(p.earlier, p.tickets[h]) >= fence {
+	if p.earlier == 0 || max(p.earlier, p.uploadIndexes[h]) >= fence {
 		return false, nil
 	}
 	return true, remove(h)
@@ -122,15 +122,15 @@ func (k *Keeper) requestFence(ctx context.Context) error {
 	if applied == 0 {
 		return errors.New("there is no leader")
 	}
-	if ticket := k.promises.highest(applied); ticket >= k.fence() {
+	if uploadIndex := k.promises.highest(applied); uploadIndex >= k.fence() {
 		if k.store.Leads() {
-			return k.raiseFence(ctx, ticket)
+			return k.raiseFence(ctx, uploadIndex)
 		}
 		conn, err := k.peers.Conn(peers.Leader(&k.store.Store))
 		if err != nil {
 			return err
 		}
-		r, err := api.NewCopiesClient(conn).Fence(ctx, &api.FenceRequest{Ticket: ticket})
+		r, err := api.NewCopiesClient(conn).Fence(ctx, &api.FenceRequest{Ticket: uploadIndex})
 		if err != nil {
 			return err
 		}
@@ -139,11 +139,12 @@ func (k *Keeper) requestFence(ctx context.Context) error {
 	return k.store.FSM.WaitApplied(ctx, applied)
 }
 
-// raiseFence raises the fence above a ticket, as far as the running uploads of this leader allow.
-func (k *Keeper) raiseFence(ctx context.Context, ticket uint64) error {
-	for range 2 { // if the ticket is the newest index, only the first command lets the second one pass
-		below := k.uploads.lowestTicket(k.store.FSM.Applied)
-		if fence := k.fence(); fence > ticket || fence >= below {
+// raiseFence raises the fence above an upload index, as far as the running uploads of this leader
+// allow.
+func (k *Keeper) raiseFence(ctx context.Context, uploadIndex uint64) error {
+	for range 2 { // if the upload index is the newest index, only the first command lets the second one pass
+		below := k.uploads.lowestUploadIndex(k.store.FSM.Applied)
+		if fence := k.fence(); fence > uploadIndex || fence >= below {
 			return nil
 		}
 		if err := k.store.Commit(ctx, &record.FenceUploads{Below: below}); err != nil {

@@ -37,24 +37,25 @@ var errDeposed = errors.New("this node is not the leader")
 
 // uploads is the leader's memory of running uploads.
 type uploads struct {
-	mu      sync.Mutex
-	tickets map[uint64]int                 // number of uploads with each ticket
-	windows map[string]*semaphore.Weighted // by the ID of a member
+	mu            sync.Mutex
+	uploadIndexes map[uint64]int                 // number of uploads with each upload index
+	windows       map[string]*semaphore.Weighted // by the ID of a member
 }
 
 // upload is one message of chunks on its way to the nodes.
 type upload struct {
-	chunks  []chunk.Chunk
-	hashes  []chunk.Hash
-	size    int
-	ticket  uint64
-	members []consensus.Server
-	written chan struct{} // closed when this node has tried to store the chunks
+	chunks      []chunk.Chunk
+	hashes      []chunk.Hash
+	size        int
+	uploadIndex uint64
+	members     []consensus.Server
+	written     chan struct{} // closed when this node has tried to store the chunks
 }
 
-// Upload stores the chunks of one message on a majority of the voters. Then it calls commit, which must propose them with
-// the ticket, and wait for the results. This node must lead. Another try can succeed after any error but that of commit.
-func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(ticket uint64) error) error {
+// Upload stores the chunks of one message on a majority of the voters. Then it calls commit, which
+// must propose them with the upload index, and wait for the results. This node must lead. Another
+// try can succeed after any error but that of commit.
+func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(uploadIndex uint64) error) error {
 	u := &upload{chunks: chunks, written: make(chan struct{})}
 	u.hashes, u.size = hashesOf(chunks)
 	weight := int64(min(u.size, uploadWindow))
@@ -63,10 +64,11 @@ func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(t
 	}
 	defer k.window.Release(weight)
 
-	// The ticket and the members must be from one term of this leader. Every later change of the voters fences that ticket.
+	// The upload index and the members must be from one term of this leader. Every later change of
+	// the voters fences that upload index.
 	term, leads := k.store.Raft.IsLeader()
-	u.ticket = k.uploads.begin(k.store.FSM.Applied)
-	defer k.uploads.end(u.ticket)
+	u.uploadIndex = k.uploads.begin(k.store.FSM.Applied)
+	defer k.uploads.end(u.uploadIndex)
 	u.members = k.store.Raft.Servers()
 	if !leads || !k.leadsIn(term) {
 		return errDeposed
@@ -75,7 +77,7 @@ func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(t
 		return err
 	}
 	failpoint.At("upload.stored", k.store.ID)
-	return commit(u.ticket)
+	return commit(u.uploadIndex)
 }
 
 func (k *Keeper) leadsIn(term uint64) bool {
@@ -83,31 +85,31 @@ func (k *Keeper) leadsIn(term uint64) bool {
 	return leads && now == term
 }
 
-// begin returns the ticket of a new upload.
+// begin returns the upload index of a new upload.
 func (u *uploads) begin(applied func() uint64) uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	ticket := applied()
-	u.tickets[ticket]++
-	return ticket
+	uploadIndex := applied()
+	u.uploadIndexes[uploadIndex]++
+	return uploadIndex
 }
 
-func (u *uploads) end(ticket uint64) {
+func (u *uploads) end(uploadIndex uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.tickets[ticket]--
-	if u.tickets[ticket] == 0 {
-		delete(u.tickets, ticket)
+	u.uploadIndexes[uploadIndex]--
+	if u.uploadIndexes[uploadIndex] == 0 {
+		delete(u.uploadIndexes, uploadIndex)
 	}
 }
 
-// lowestTicket returns the lowest ticket that a running or later upload can have.
-func (u *uploads) lowestTicket(applied func() uint64) uint64 {
+// lowestUploadIndex returns the lowest upload index that a running or later upload can have.
+func (u *uploads) lowestUploadIndex(applied func() uint64) uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	lowest := applied()
-	for ticket := range u.tickets {
-		lowest = min(lowest, ticket)
+	for uploadIndex := range u.uploadIndexes {
+		lowest = min(lowest, uploadIndex)
 	}
 	return lowest
 }
@@ -152,7 +154,7 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 			answers <- answer{s, k.send(ctx, s, u, false)}
 		})
 	}
-	ownErr = k.keep(u.ticket, u.chunks)
+	ownErr = k.keep(u.uploadIndex, u.chunks)
 	close(u.written)
 	if i := slices.IndexFunc(u.members, func(s consensus.Server) bool { return s.ID == k.store.ID }); i >= 0 {
 		answers <- answer{u.members[i], ownErr}
@@ -208,7 +210,7 @@ func (k *Keeper) send(ctx context.Context, to consensus.Server, u *upload, link 
 	}
 	defer window.Release(weight)
 	_, _, instance := consensus.SplitAddress(to.Address)
-	q := &api.StoreCopies{Node: to.ID, Instance: instance, Ticket: u.ticket, Hashes: chunk.Hashes(u.hashes)}
+	q := &api.StoreCopies{Node: to.ID, Instance: instance, Ticket: u.uploadIndex, Hashes: chunk.Hashes(u.hashes)}
 	conn, err := k.bulk.Conn(peers.Member(to))
 	if err != nil {
 		return err
@@ -239,8 +241,8 @@ func (k *Keeper) bytesOf(u *upload) (parts [][]byte, err error) {
 }
 
 // keep stores chunks on this node, and promises to keep them for an upload.
-func (k *Keeper) keep(ticket uint64, chunks []chunk.Chunk) error {
+func (k *Keeper) keep(uploadIndex uint64, chunks []chunk.Chunk) error {
 	hashes, size := hashesOf(chunks)
-	k.promises.give(ticket, hashes)
+	k.promises.give(uploadIndex, hashes)
 	return k.write(hashes, size, func() error { return k.dir.Write(chunks) })
 }

@@ -12,7 +12,7 @@ import (
 
 // Files has the chunks that a node stores as files. *copies.Keeper implements it, and describes the methods.
 type Files interface {
-	Upload(ctx context.Context, chunks []chunk.Chunk, commit func(ticket uint64) error) error
+	Upload(ctx context.Context, chunks []chunk.Chunk, commit func(uploadIndex uint64) error) error
 	ReadOrLost(context.Context, chunk.Hash) ([]byte, error)
 	Absent([]chunk.Hash) []chunk.Hash
 	Wanted(context.Context, []chunk.Hash) []chunk.Hash
@@ -57,9 +57,9 @@ func (n *Values) commitMessage(ctx context.Context, owner string, message []chun
 	if err := n.store.Check(ctx, func() error { return n.checkDiskSpace(ofFiles) }); err != nil {
 		return err
 	}
-	return n.copies.Upload(ctx, files, func(ticket uint64) error {
+	return n.copies.Upload(ctx, files, func(uploadIndex uint64) error {
 		for _, u := range ofFiles {
-			u.Ticket = ticket
+			u.UploadIndex = uploadIndex
 		}
 		return n.commitUploads(ctx, append(inLog, ofFiles...))
 	})

@@ -404,7 +404,7 @@ func (c *ChunkStore) admitFile(u *record.Upload, level uint64) record.Result {
 	switch {
 	case level < since.ChunkFiles:
 		return record.Refuse(record.Invalid, "chunks in files need feature level %d", since.ChunkFiles)
-	case u.Ticket < c.Number(record.FenceKey):
+	case u.UploadIndex < c.Number(record.FenceKey):
 		return record.Refuse(record.Stale, "the nodes may have removed the chunk before it was committed: send it again")
 	}
 	return record.Result{Code: record.OK}
