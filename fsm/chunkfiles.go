@@ -88,11 +88,12 @@ func (m *Machine) EachChunkFile(visit func([]chunk.Hash) error) error {
 	}
 }
 
-// UnusedChunkFiles returns the given chunks that this node does not need. A chunk is needed while the state in
-// memory, the state on disk, a pin or an open backup has it. fence is the scheduler's UploadFence at the same moment.
-func (m *Machine) UnusedChunkFiles(hashes []chunk.Hash) (unused []chunk.Hash, fence uint64) {
+// UnusedChunkFiles returns the given chunks that this node does not need. A chunk is needed while
+// the state in memory, the state on disk, a pin or an open backup has it. lowWaterMark is the
+// scheduler's UploadLowWaterMark at the same moment.
+func (m *Machine) UnusedChunkFiles(hashes []chunk.Hash) (unused []chunk.Hash, lowWaterMark uint64) {
 	m.View(func(s *scheduler.State) {
-		fence = s.UploadFence()
+		lowWaterMark = s.UploadLowWaterMark()
 		streams := m.store.openStreams()
 		for _, h := range hashes {
 			key := overlay.ChunkFileKey(h)
@@ -103,7 +104,7 @@ func (m *Machine) UnusedChunkFiles(hashes []chunk.Hash) (unused []chunk.Hash, fe
 			}
 		}
 	})
-	return unused, fence
+	return unused, lowWaterMark
 }
 
 func (s *store) openStreams() []*snapshotStream {

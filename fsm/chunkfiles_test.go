@@ -29,8 +29,8 @@ func TestUnusedChunkFiles(t *testing.T) {
 	}
 	wantUnused := func(when string, want int) {
 		t.Helper()
-		if unused, fence := m.UnusedChunkFiles(hashes); len(unused) != want || fence != 5 {
-			t.Fatalf("%s: %d files are unused, want %d; the fence is %d", when, len(unused), want, fence)
+		if unused, lowWaterMark := m.UnusedChunkFiles(hashes); len(unused) != want || lowWaterMark != 5 {
+			t.Fatalf("%s: %d files are unused, want %d; the fence is %d", when, len(unused), want, lowWaterMark)
 		}
 	}
 	apply(1, commands...)

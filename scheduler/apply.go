@@ -236,7 +236,7 @@ func (s *State) Step(c record.Command) record.Result {
 	case *record.EndUploads:
 		r = s.blobs.Chunks.EndUploads(s.Level)
 	case *record.FenceUploads:
-		r = s.blobs.Chunks.RaiseFence(c, s.Level)
+		r = s.blobs.Chunks.RaiseLowWaterMark(c, s.Level)
 	case *record.SetQueue:
 		r = s.queues.SetQueue(c, s.access.Actor)
 	case *record.PutSchedule:

@@ -204,8 +204,8 @@ func (s *State) ChunkFileSize(h chunk.Hash) uint64 {
 	return s.blobs.Chunks.Number(blobs.ChunkFileKey(h))
 }
 
-// UploadFence returns the lowest Upload.UploadIndex that the state accepts.
-func (s *State) UploadFence() uint64 { return s.blobs.Chunks.Number(record.FenceKey) }
+// UploadLowWaterMark returns the lowest Upload.UploadIndex that the state accepts.
+func (s *State) UploadLowWaterMark() uint64 { return s.blobs.Chunks.Number(record.LowWaterMarkKey) }
 
 // RoomForUpload returns the refusal that an upload gets because of full disks, or the code OK.
 func (s *State) RoomForUpload(u *record.Upload) record.Result {

@@ -39,8 +39,8 @@ func TestChunkInAFile(t *testing.T) {
 		t.Error(err)
 	}
 	s.Advance(record.UploadLease)
-	if s.ChunkFileSize(h) != 0 || !s.Needed(h) || s.UploadFence() != 7 {
-		t.Errorf("after the lease the file has %d bytes, and the fence is %d", s.ChunkFileSize(h), s.UploadFence())
+	if s.ChunkFileSize(h) != 0 || !s.Needed(h) || s.UploadLowWaterMark() != 7 {
+		t.Errorf("after the lease the file has %d bytes, and the fence is %d", s.ChunkFileSize(h), s.UploadLowWaterMark())
 	}
 }
 

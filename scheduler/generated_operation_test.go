@@ -40,7 +40,7 @@ func (h *history) startNode() bool {
 
 // uploadFile announces a chunk that the nodes have stored beside the log.
 func (h *history) uploadFile() bool {
-	uploadIndex := h.s.UploadFence() + 1
+	uploadIndex := h.s.UploadLowWaterMark() + 1
 	if h.uses("fenced upload", 3) {
 		h.do(&FenceUploads{Below: uploadIndex + 1})
 	}

@@ -345,17 +345,17 @@ func maxValueAt(level uint64) uint64 {
 // References and leases are the same as for other chunks. Step never reads such a file, because a node can lack it.
 //
 //	pf/<hash>   the size of a chunk in a file; it replaces the record p/<hash>
-//	pf          the fence
+//	pf          the low-water mark
 //
 // The nodes store the file before the leader proposes its Upload. The upload has an upload index,
-// and the state refuses upload indexes below the fence. So a node knows when a file that it has
-// stored can no longer become part of the state.
+// and the state refuses upload indexes below the low-water mark. So a node knows when a file that
+// it has stored can no longer become part of the state.
 const (
 	ChunkFilePrefix = "pf/"
-	FenceKey        = "pf"
+	LowWaterMarkKey = "pf"
 )
 
-// FenceUploads raises the fence: from now on, the state refuses chunks in files whose
+// FenceUploads raises the low-water mark: from now on, the state refuses chunks in files whose
 // Upload.UploadIndex is less than Below. It needs the level ChunkFiles.
 type FenceUploads struct{ Below uint64 }
 

@@ -14,27 +14,28 @@
 //
 // So each chunk of the state is on a majority of the voters, and survives the loss of any minority of disks.
 //
-// # Upload indexes and the fence
+// # Upload indexes and the low-water mark
 //
 // Between storing and committing, a file looks like one that nobody needs. No timer can tell them
 // apart, because a command can be delayed for any time. So the log decides. An upload has an upload
-// index: the index that the leader had applied when the upload began. The state has a fence, and
-// refuses lower upload indexes. A node that stores a file promises to keep it until the fence has
-// passed the upload index. If its state then lacks the chunk, that upload has failed for good, or
-// its chunk was removed later.
+// index: the index that the leader had applied when the upload began. The state has a low-water
+// mark, and refuses lower upload indexes. A node that stores a file promises to keep it until the
+// low-water mark has passed the upload index. If its state then lacks the chunk, that upload has
+// failed for good, or its chunk was removed later.
 //
 // Promises are only in memory. After a start, a node asks the leader for its index. No earlier
 // upload index is higher, so the node treats that index as a promise for all its files.
 //
-// A node that waits for the fence asks the leader to raise it. The leader keeps the fence below its
-// own running uploads. To change the voters, it pauses uploads and raises the fence above all
-// upload indexes, also those of earlier leaders. No upload can then commit with a majority of the
-// old voters.
+// A node that waits for the low-water mark asks the leader to raise it. The leader keeps the
+// low-water mark below its own running uploads. To change the voters, it pauses uploads and raises
+// the low-water mark above all upload indexes, also those of earlier leaders. No upload can then
+// commit with a majority of the old voters.
 //
 // # Elsewhere
 //
-// Package values chooses between the log and a file, and scheduler/internal/blobs/chunks.go has the sizes and the fence. A
-// snapshot has no files, and a backup has them after its snapshot (fsm/backupchunks.go). The nodes of a local farm link
-// each other's files (siblings.go), and localfarm/tidy.go raises the fence before they stop, so that they can remove
-// unused files. Clients and workers of a local farm write and read the files themselves (local.go).
+// Package values chooses between the log and a file, and scheduler/internal/blobs/chunks.go has the
+// sizes and the low-water mark. A snapshot has no files, and a backup has them after its snapshot
+// (fsm/backupchunks.go). The nodes of a local farm link each other's files (siblings.go), and
+// localfarm/tidy.go raises the low-water mark before they stop, so that they can remove unused
+// files. Clients and workers of a local farm write and read the files themselves (local.go).
 package copies

@@ -95,7 +95,7 @@ func (k *Keeper) tend(ctx context.Context) {
 		}
 		err = errors.Join(err, k.repair(ctx))
 		if k.needsSweep() && !time.Now().Before(nextSweep) {
-			_ = k.requestFence(ctx) // it fails without a leader, and a later round asks again
+			_ = k.requestLowWaterMark(ctx) // it fails without a leader, and a later round asks again
 			err = errors.Join(err, k.sweep(ctx))
 			nextSweep = time.Now().Add(sweepEvery)
 		}
@@ -147,7 +147,7 @@ func (k *Keeper) Tidy(ctx context.Context) error {
 	if k.dir.Empty() {
 		return nil
 	}
-	return k.requestFence(ctx)
+	return k.requestLowWaterMark(ctx)
 }
 
 // endUploads removes the chunks of interrupted uploads from the state. A local farm does that when it stops, because their

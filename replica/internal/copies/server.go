@@ -86,7 +86,7 @@ func (s server) Fetch(_ context.Context, q *api.GetParts) (*api.PartsFound, erro
 
 // Fence implements api.CopiesServer.
 func (s server) Fence(ctx context.Context, q *api.FenceRequest) (*api.FenceReply, error) {
-	if err := s.k.raiseFence(ctx, q.Ticket); err != nil {
+	if err := s.k.raiseLowWaterMark(ctx, q.Ticket); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	return &api.FenceReply{Applied: s.k.store.FSM.Applied()}, nil

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// sweepEvery is the least time between two attempts of a node to raise the fence and remove files.
+	// sweepEvery is the least time between two attempts of a node to raise the low-water mark and
+	// remove files.
 	sweepEvery = time.Second
 	// hashesPerView is the number of chunks that are looked up before the state is unlocked.
 	hashesPerView = 256
@@ -25,7 +26,7 @@ const (
 // promises has the files that a node must keep for uploads, whatever its state says.
 type promises struct {
 	mu            sync.Mutex            // also held while a file is removed
-	uploadIndexes map[chunk.Hash]uint64 // the highest upload index for each file; the fence has not passed it
+	uploadIndexes map[chunk.Hash]uint64 // the highest upload index for each file; the low-water mark has not passed it
 	earlier       uint64                // no upload index from before the start of the node is higher; 0 while that is unknown
 }
 
@@ -65,18 +66,19 @@ func (p *promises) highest(applied uint64) uint64 {
 	return highest
 }
 
-// expire forgets the promises that a fence has passed.
-func (p *promises) expire(fence uint64) {
+// expire forgets the promises that a low-water mark has passed.
+func (p *promises) expire(lowWaterMark uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.uploadIndexes, func(_ chunk.Hash, uploadIndex uint64) bool { return uploadIndex < fence })
+	maps.DeleteFunc(p.uploadIndexes, func(_ chunk.Hash, uploadIndex uint64) bool { return uploadIndex < lowWaterMark })
 }
 
-// removeUnlessKept calls remove if a fence has passed all promises for a file, and reports whether it has.
-func (p *promises) removeUnlessKept(h chunk.Hash, fence uint64, remove func(chunk.Hash) error) (bool, error) {
+// removeUnlessKept calls remove if a low-water mark has passed all promises for a file, and reports
+// whether it has.
+func (p *promises) removeUnlessKept(h chunk.Hash, lowWaterMark uint64, remove func(chunk.Hash) error) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.earlier == 0 || max(p.earlier, p.uploadIndexes[h]) >= fence {
+	if p.earlier == 0 || max(p.earlier, p.uploadIndexes[h]) >= lowWaterMark {
 		return false, nil
 	}
 	return true, remove(h)
@@ -87,14 +89,14 @@ func (k *Keeper) needsSweep() bool { return len(k.unused) > 0 || k.promises.exis
 
 // sweep removes the files that neither the state nor an upload needs.
 func (k *Keeper) sweep(ctx context.Context) (failure error) {
-	k.promises.expire(k.fence())
+	k.promises.expire(k.lowWaterMark())
 	for hashes := range slices.Chunk(slices.Collect(maps.Keys(k.unused)), hashesPerView) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		unused, fence := k.store.FSM.UnusedChunkFiles(hashes)
+		unused, lowWaterMark := k.store.FSM.UnusedChunkFiles(hashes)
 		for _, h := range unused {
-			over, err := k.promises.removeUnlessKept(h, fence, k.dir.Remove)
+			over, err := k.promises.removeUnlessKept(h, lowWaterMark, k.dir.Remove)
 			if over {
 				delete(k.unused, h) // after an error, the next survey finds the file again
 			}
@@ -109,22 +111,23 @@ func (k *Keeper) sweep(ctx context.Context) (failure error) {
 	return failure
 }
 
-func (k *Keeper) fence() (fence uint64) {
-	k.store.FSM.View(func(s *scheduler.State) { fence = s.UploadFence() })
-	return fence
+func (k *Keeper) lowWaterMark() (lowWaterMark uint64) {
+	k.store.FSM.View(func(s *scheduler.State) { lowWaterMark = s.UploadLowWaterMark() })
+	return lowWaterMark
 }
 
-// requestFence asks the leader to raise the fence above the promises of this node, and waits until the node has applied that.
-func (k *Keeper) requestFence(ctx context.Context) error {
+// requestLowWaterMark asks the leader to raise the low-water mark above the promises of this node,
+// and waits until the node has applied that.
+func (k *Keeper) requestLowWaterMark(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*peers.Timeout)
 	defer cancel()
 	applied := k.peers.LeaderApplied(ctx, &k.store.Store)
 	if applied == 0 {
 		return errors.New("there is no leader")
 	}
-	if uploadIndex := k.promises.highest(applied); uploadIndex >= k.fence() {
+	if uploadIndex := k.promises.highest(applied); uploadIndex >= k.lowWaterMark() {
 		if k.store.Leads() {
-			return k.raiseFence(ctx, uploadIndex)
+			return k.raiseLowWaterMark(ctx, uploadIndex)
 		}
 		conn, err := k.peers.Conn(peers.Leader(&k.store.Store))
 		if err != nil {
@@ -139,12 +142,12 @@ func (k *Keeper) requestFence(ctx context.Context) error {
 	return k.store.FSM.WaitApplied(ctx, applied)
 }
 
-// raiseFence raises the fence above an upload index, as far as the running uploads of this leader
-// allow.
-func (k *Keeper) raiseFence(ctx context.Context, uploadIndex uint64) error {
+// raiseLowWaterMark raises the low-water mark above an upload index, as far as the running uploads
+// of this leader allow.
+func (k *Keeper) raiseLowWaterMark(ctx context.Context, uploadIndex uint64) error {
 	for range 2 { // if the upload index is the newest index, only the first command lets the second one pass
 		below := k.uploads.lowestUploadIndex(k.store.FSM.Applied)
-		if fence := k.fence(); fence > uploadIndex || fence >= below {
+		if lowWaterMark := k.lowWaterMark(); lowWaterMark > uploadIndex || lowWaterMark >= below {
 			return nil
 		}
 		if err := k.store.Commit(ctx, &record.FenceUploads{Below: below}); err != nil {

@@ -388,14 +388,14 @@ func (c *ChunkStore) putNumber(key string, n uint64) {
 	c.rec.Put(key, wire.AppendUint([]byte{record.RecordVersion}, n))
 }
 
-func (c *ChunkStore) RaiseFence(f *record.FenceUploads, level uint64) record.Result {
+func (c *ChunkStore) RaiseLowWaterMark(f *record.FenceUploads, level uint64) record.Result {
 	switch {
 	case level < since.ChunkFiles:
 		return record.Refuse(record.Invalid, "chunks in files need feature level %d", since.ChunkFiles)
-	case f.Below <= c.Number(record.FenceKey):
+	case f.Below <= c.Number(record.LowWaterMarkKey):
 		return record.Result{Code: record.Duplicate}
 	}
-	c.putNumber(record.FenceKey, f.Below)
+	c.putNumber(record.LowWaterMarkKey, f.Below)
 	return record.Result{Code: record.OK}
 }
 
@@ -404,7 +404,7 @@ func (c *ChunkStore) admitFile(u *record.Upload, level uint64) record.Result {
 	switch {
 	case level < since.ChunkFiles:
 		return record.Refuse(record.Invalid, "chunks in files need feature level %d", since.ChunkFiles)
-	case u.UploadIndex < c.Number(record.FenceKey):
+	case u.UploadIndex < c.Number(record.LowWaterMarkKey):
 		return record.Refuse(record.Stale, "the nodes may have removed the chunk before it was committed: send it again")
 	}
 	return record.Result{Code: record.OK}
