@@ -78,7 +78,7 @@ func (s *State) assignCandidates() (barred bool) {
 		}
 		t := next.Owner.(*record.Task)
 		n := s.namespaces.Get(t.Home())
-		prefer := placement.Preference{Holder: s.workers.Holder(n), Alone: t.Suspect(s.Level), Unwanted: t.Setbacks().Workers()}
+		prefer := placement.Preference{Holder: s.workers.Holder(n), Alone: t.Suspect(s.Level), Unwanted: t.FailedAttempts().Workers()}
 		prefer.Until = max(t.NeededUntil(s.Clock), s.steps.RoundUntil(t, s.Clock))
 		s.slotReservations.Guide(t, n, &prefer)
 		switch w := s.namespaces.PreferHolder(n, t, s.placement.Take(next, prefer), prefer, s.Level); {

@@ -54,7 +54,7 @@ func (s *State) putsOffAvoiding(t *record.Task) bool {
 	if s.mayDo(record.Avoiding) {
 		return false
 	}
-	x := t.Setbacks()
+	x := t.FailedAttempts()
 	return len(x.List) > 0 && x.Hold == record.NotHeld
 }
 

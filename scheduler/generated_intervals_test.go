@@ -70,7 +70,7 @@ func (h *history) runRounds() (reported bool) {
 func (a *attempt) hasWorkingCopy() bool { return a.StoreInterval != 0 }
 
 // losesWorkingCopy can spoil the working copy of an attempt. The farm refuses such a report, so
-// this is no setback.
+// this is no miss.
 func (a *attempt) losesWorkingCopy() bool {
 	switch {
 	case a.hasWorkingCopy() && a.happens("lost draft", 12):

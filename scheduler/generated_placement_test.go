@@ -13,7 +13,7 @@ const (
 )
 
 // inputOrder has the position of the next input for each map that has had a concurrency of 1 from
-// the start, and no setback.
+// the start, and no failed attempt.
 type inputOrder map[string]uint64
 
 func (o inputOrder) follow(h *history, e *event) {
@@ -39,7 +39,7 @@ func (o inputOrder) follow(h *history, e *event) {
 		next, isWatched := o[t.Job]
 		switch {
 		case !isWatched:
-		case hasSetback(x):
+		case hasFailedAttempt(x):
 			delete(o, t.Job)
 		case x.Kind == TaskEnded && t.ReusedFrom() == "":
 			if first := t.InputSpan().First; first < next {
@@ -50,8 +50,9 @@ func (o inputOrder) follow(h *history, e *event) {
 	}
 }
 
-// hasSetback reports whether an effect shows that a task has not succeeded with its first attempt.
-func hasSetback(x Effect) bool {
+// hasFailedAttempt reports whether an effect shows that a task has not succeeded with its first
+// attempt.
+func hasFailedAttempt(x Effect) bool {
 	if x.Kind == ReportAccepted {
 		return x.Task.State != Succeeded
 	}

@@ -32,8 +32,8 @@ type behaviour struct {
 	do    func(*attempt)
 }
 
-// setbacks are the ways in which an attempt ends without a success.
-var setbacks = []behaviour{
+// failedAttempts are the ways in which an attempt ends without a success.
+var failedAttempts = []behaviour{
 	{"sick worker", 1, func(a *attempt) bool { return a.Worker == "w1" }, (*attempt).failInputs},
 	{"missing folder", 2, func(a *attempt) bool { return kinds.FolderIn(a.task.Needs()) != "" }, func(a *attempt) { a.Status = Elsewhere }},
 	{"failure", 6, always, (*attempt).failInputs},
@@ -187,7 +187,7 @@ func (a *attempt) run() {
 	if a.losesWorkingCopy() {
 		return
 	}
-	for _, b := range setbacks {
+	for _, b := range failedAttempts {
 		if b.suits(a) && a.uses(b.name, b.odds) {
 			b.do(a)
 			return

@@ -37,7 +37,8 @@ import (
 // such as whose turn it is, because it would become a second scheduler with faults of its own.
 // The transcripts in testdata show these choices. So a seed that fails has found a bug.
 //
-// A new feature is a row in the actions of its subject, in taskOptions, in setbacks or in deeds.
+// A new feature is a row in the actions of its subject, in taskOptions, in failed attempts or in
+// deeds.
 
 // subjects has all actions. Each history concentrates on one subject.
 var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnSubject, &stepSubject, &loopSubject, &storeIntervalSubject,

@@ -21,8 +21,8 @@ import (
 
 // divides reports whether an attempt that ends with the given status divides its task.
 func (s *State) divides(t *record.Task, status record.Status, parts []record.Part) bool {
-	isSetback := status == record.Failure || status == record.Permanent || status == record.Blocked || status == record.Snoozed
-	return isSetback && s.partsAllowed(t, parts)
+	isFailedAttempt := status == record.Failure || status == record.Permanent || status == record.Blocked || status == record.Snoozed
+	return isFailedAttempt && s.partsAllowed(t, parts)
 }
 
 // partsAllowed reports whether a task of a map can become these parts.

@@ -148,7 +148,7 @@ func (s *State) createReplacement(j *record.Job, t *record.Task, c *record.Repla
 	if len(c.Checkpoints) > 0 {
 		s.checkpoints.HandOver(t.ID, c.Checkpoints[i], n.ID)
 	}
-	n.InheritSetback(t, s.Level)
+	n.InheritFailedAttempt(t, s.Level)
 	s.access.RecordStarter(n, s.Level)
 	s.access.WidenConfinement(n, s.Clock)
 	j.RecordRetried(n, s.Level)

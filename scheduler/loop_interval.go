@@ -306,7 +306,7 @@ func (s *State) advanceCommit(x *loops.Step) {
 	if hasPaid := x.Round > x.Done+1; hasPaid && s.Level >= since.DefaultStoreIntervals {
 		h.Wanted = record.NoCause // so the next round begins a store interval
 	}
-	h.CatchUp.Setbacks -= min(h.CatchUp.Setbacks, 1)
+	h.CatchUp.FailedAttempts -= min(h.CatchUp.FailedAttempts, 1)
 	h.Halvings -= min(h.Halvings, 1)
 	h.InRow = 0
 	s.steps.StoreRounds(x, x.Round-1, s.moment()) // advanceLoop adds the present round if it is complete

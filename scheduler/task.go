@@ -285,7 +285,7 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 	s.placement.Leave(&t.Placing)
 	s.otherTimers.Remove(t)
 	s.messages.EndCall(t)
-	t.DropSetbacks()
+	t.DropFailedAttempts()
 	t.DropPlace()
 	s.memory.Waits.Remove(t)
 	s.uniqueKeys.Release(t, false)

@@ -74,7 +74,7 @@ func TestAnswersBlameNoWorker(t *testing.T) {
 		call.Retries = 1
 		s.want(record.OK, s.web, call)
 		s.report("call", record.Complete{Status: record.Failure, Cause: cause})
-		if got := len(s.state.Task("call").Setbacks().List) > 0; got != isBlamed {
+		if got := len(s.state.Task("call").FailedAttempts().List) > 0; got != isBlamed {
 			t.Errorf("after %q, the blame of the worker is %v", cause, got)
 		}
 	}

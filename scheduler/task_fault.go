@@ -33,10 +33,10 @@ func (s *State) followReport(t *record.Task, c *record.Complete) *record.Complet
 	case c.Status == record.Failure:
 		w := s.workers.Get(t.Worker)
 		s.health.Failed(w, t, c.Cause, false, s.Clock)
-		t.AddSetback(record.FailedOn{Worker: t.Worker, At: s.Clock, Host: s.health.Machines.HostOf(w)})
+		t.AddFailedAttempt(record.FailedOn{Worker: t.Worker, At: s.Clock, Host: s.health.Machines.HostOf(w)})
 	case c.Status == record.Disturbed:
 		s.health.Failed(s.workers.Get(t.Worker), t, c.Cause, false, s.Clock)
-		t.AddSetback(record.FailedOn{Worker: t.Worker, At: s.Clock})
+		t.AddFailedAttempt(record.FailedOn{Worker: t.Worker, At: s.Clock})
 	case c.Status == record.Unfit:
 		return s.followUnfit(t, c)
 	}
@@ -44,7 +44,7 @@ func (s *State) followReport(t *record.Task, c *record.Complete) *record.Complet
 }
 
 func (s *State) followSuccess(t *record.Task) {
-	work, list := t.Work(), t.Setbacks().List
+	work, list := t.Work(), t.FailedAttempts().List
 	s.health.Succeeded(s.workers.List, s.workers.Get(t.Worker), work, s.Clock)
 	differs := !slices.ContainsFunc(list, func(f record.FailedOn) bool { return f.Worker == t.Worker && f.At != 0 })
 	for _, f := range list {
@@ -55,7 +55,7 @@ func (s *State) followSuccess(t *record.Task) {
 // followLastFailure takes the task for a bad one. Its failure counts only against a worker that has just been set aside.
 func (s *State) followLastFailure(t *record.Task, cause string) {
 	work, w := t.Work(), s.workers.Get(t.Worker)
-	for _, f := range t.Setbacks().List {
+	for _, f := range t.FailedAttempts().List {
 		s.health.Acquit(s.workers.Get(f.Worker), work, f)
 	}
 	if d := s.health.Get(w, work); d != nil && d.Pause > 0 {
@@ -65,11 +65,11 @@ func (s *State) followLastFailure(t *record.Task, cause string) {
 
 // followUnfit returns a failure instead of the report if no worker is left for the task.
 func (s *State) followUnfit(t *record.Task, c *record.Complete) *record.Complete {
-	again := t.Setbacks().WasUnfit(t.Worker)
+	again := t.FailedAttempts().WasUnfit(t.Worker)
 	s.health.Failed(s.workers.Get(t.Worker), t, c.Cause, true, s.Clock)
-	t.AddSetback(record.FailedOn{Worker: t.Worker, At: s.Clock, Unfit: true})
+	t.AddFailedAttempt(record.FailedOn{Worker: t.Worker, At: s.Clock, Unfit: true})
 	if !t.Cancelling && !s.hasFitWorker(t) {
-		t.Setbacks().BeginRound()
+		t.FailedAttempts().BeginRound()
 		return &record.Complete{Status: record.Failure, Cause: c.Cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
 	if again && !t.IsTransaction() { // a transaction would lose its place in its lines
@@ -81,10 +81,10 @@ func (s *State) followUnfit(t *record.Task, c *record.Complete) *record.Complete
 // hasFitWorker reports whether a task should try a further worker after unfit ones. In a large farm it tries only some
 // of those that were unfit for other tasks of its work, so that a wrong name of a program fails each task soon.
 func (s *State) hasFitWorker(t *record.Task) bool {
-	x, work := t.Setbacks(), t.Work()
+	x, work := t.FailedAttempts(), t.Work()
 	return x.Unfit < record.MaxUnfit && s.placement.HasWorker(&t.Placing, func(w *placement.Worker) bool {
 		d := s.health.Get(w.Owner.(*record.Worker), work)
-		return !x.WasUnfit(w.ID) && (x.Unfit < record.MaxSetbacks || d == nil || !d.Unfit)
+		return !x.WasUnfit(w.ID) && (x.Unfit < record.MaxFailedAttempts || d == nil || !d.Unfit)
 	})
 }
 

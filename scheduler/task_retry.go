@@ -70,7 +70,7 @@ func (s *State) revive(t *record.Task, retryID string) {
 	s.adoptIfOrphaned(t)
 	t.LeaveRecord()
 	t.KeepOutcome(t.Outcome, s.Level)
-	t.InheritSetback(t, s.Level)
+	t.InheritFailedAttempt(t, s.Level)
 	s.access.RecordStarter(t, s.Level)
 	s.access.WidenConfinement(t, s.Clock)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0

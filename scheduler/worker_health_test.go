@@ -199,7 +199,7 @@ func TestHalfOfManyWorkersFail(t *testing.T) {
 
 // A task that no worker can start fails soon, with the cause of a worker.
 func TestNoWorkerIsFit(t *testing.T) {
-	for _, c := range []struct{ workers, tasks, attempts int }{{1, 1, 1}, {3, 10, 30}, {300, 1, record.MaxUnfit}, {50, 1000, 1000 * (record.MaxSetbacks + 1)}} {
+	for _, c := range []struct{ workers, tasks, attempts int }{{1, 1, 1}, {3, 10, 30}, {300, 1, record.MaxUnfit}, {50, 1000, 1000 * (record.MaxFailedAttempts + 1)}} {
 		f := newSickFarm(t, record.NewestLevel)
 		for i := range c.workers {
 			f.addWorker(fmt.Sprint("w", i), 1, record.Unfit)

@@ -52,12 +52,12 @@ const (
 
 // FastPathBackoff keeps the rounds of a loop in the log for a while.
 type FastPathBackoff struct {
-	Until    uint64 // no round up to this one opens a fast-path run
-	Setbacks uint64 // successive fast-path runs that have not paid
+	Until  uint64 // no round up to this one opens a fast-path run
+	Misses uint64 // successive fast-path runs that have not paid
 }
 
 func (r *FastPathBackoff) Append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(b, r.Until), r.Setbacks)
+	return wire.AppendUint(wire.AppendUint(b, r.Until), r.Misses)
 }
 
 // Skip keeps the rounds up to the given one in the log.
@@ -68,11 +68,11 @@ func (r *FastPathBackoff) Skip(round uint64) { r.Until = max(r.Until, round) }
 // doubles their number.
 func (r *FastPathBackoff) FollowFastPath(first, last uint64) {
 	if last-first+1 >= paidRounds {
-		r.Setbacks = 0
+		r.Misses = 0
 		return
 	}
-	r.Skip(last + 1<<r.Setbacks)
-	r.Setbacks = min(r.Setbacks+1, maxFastPathMisses)
+	r.Skip(last + 1<<r.Misses)
+	r.Misses = min(r.Misses+1, maxFastPathMisses)
 }
 
 // KnowsFastPaths reports whether the release of a worker can take part in a fast-path run, if the

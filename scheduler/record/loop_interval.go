@@ -307,9 +307,9 @@ type losses struct {
 // Recovery has the facts about the last store interval that a task has spoilt. It is zero below the
 // level DefaultStoreIntervals.
 type Recovery struct {
-	Last          uint64 // the loop catches up until it has stored this round
-	Setbacks      uint64 // each store takes one back
-	OrdinaryUntil uint64 // no later round up to this one is in a store interval
+	Last           uint64 // the loop catches up until it has stored this round
+	FailedAttempts uint64 // each store takes one back
+	OrdinaryUntil  uint64 // no later round up to this one is in a store interval
 
 	// The repeated round has new tasks. These fields let one of them continue the task that has failed.
 	Round, Position uint64
@@ -319,7 +319,7 @@ type Recovery struct {
 }
 
 func (c *Recovery) Append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.Last), c.Setbacks), c.OrdinaryUntil)
+	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.Last), c.FailedAttempts), c.OrdinaryUntil)
 	b = wire.AppendUint(wire.AppendUint(b, c.Round), c.Position)
 	return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.InPart), c.UsesRetry), c.IsSkipped)
 }

@@ -124,8 +124,8 @@ func (o *TaskOptions) Footprint() int {
 			n += 2*ElementMemory + TextMemory(token.name) + ListMemory(token.Namespaces)
 		}
 	}
-	if o.setbacks != nil {
-		n += partMemory + len(o.setbacks.List)*ElementMemory
+	if o.failedAttempts != nil {
+		n += partMemory + len(o.failedAttempts.List)*ElementMemory
 	}
 	if o.Attached != nil {
 		for _, m := range o.Attached.Manifests() {

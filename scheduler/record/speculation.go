@@ -206,5 +206,5 @@ func (t *Task) DescribeSecond(a *Task) {
 
 // HasFailedOn reports whether an attempt of a task has failed on a worker.
 func (t *Task) HasFailedOn(w *Worker) bool {
-	return slices.Contains(t.Race().FailedOn, w.ID) || slices.ContainsFunc(t.Setbacks().List, func(f FailedOn) bool { return f.Worker == w.ID })
+	return slices.Contains(t.Race().FailedOn, w.ID) || slices.ContainsFunc(t.FailedAttempts().List, func(f FailedOn) bool { return f.Worker == w.ID })
 }

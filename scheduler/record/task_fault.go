@@ -22,11 +22,12 @@ const (
 // Faulted reports whether a status blames the worker.
 func (s Status) Faulted() bool { return s == Unfit || s == Disturbed }
 
-// MaxSetbacks is the number of workers that a task remembers.
-const MaxSetbacks = 8
+// MaxFailedAttempts is the number of workers that a task remembers.
+const MaxFailedAttempts = 8
 
-// Setbacks has the workers on which attempts of a live task have failed, see scheduler/task_fault.go.
-type Setbacks struct {
+// FailedAttempts has the workers on which attempts of a live task have failed, see
+// scheduler/task_fault.go.
+type FailedAttempts struct {
 	List  []FailedOn // one for each worker, the oldest first
 	Unfit uint8      // workers that were unfit since the last failure of the task, up to MaxUnfit
 	Hold  Hold
@@ -42,9 +43,9 @@ type FailedOn struct {
 
 // The forms of a FailedOn in a record.
 const (
-	plainSetback = iota
-	unfitSetback
-	hostSetback // the host follows
+	plainFailedAttempt = iota
+	unfitFailedAttempt
+	hostFailedAttempt // the host follows
 )
 
 // Hold says which workers a task avoids besides those that are set aside.
@@ -56,53 +57,55 @@ const (
 	HeldByTask      // if all have marks, those on which it has failed itself
 )
 
-var noSetbacks Setbacks // never changed
+var noFailedAttempts FailedAttempts // never changed
 
-// Setbacks returns the setbacks of a task. The caller must not change them if the list is empty.
-func (t *Task) Setbacks() *Setbacks {
-	if t.Options == nil || t.Options.setbacks == nil {
-		return &noSetbacks
+// FailedAttempts returns the failed attempts of a task. The caller must not change them if the list
+// is empty.
+func (t *Task) FailedAttempts() *FailedAttempts {
+	if t.Options == nil || t.Options.failedAttempts == nil {
+		return &noFailedAttempts
 	}
-	return t.Options.setbacks
+	return t.Options.failedAttempts
 }
 
-func (t *Task) AddSetback(f FailedOn) {
+func (t *Task) AddFailedAttempt(f FailedOn) {
 	o := t.EnsureOptions()
-	if o.setbacks == nil {
-		o.setbacks = &Setbacks{}
+	if o.failedAttempts == nil {
+		o.failedAttempts = &FailedAttempts{}
 	}
-	x := o.setbacks
+	x := o.failedAttempts
 	if f.Unfit && !x.WasUnfit(f.Worker) {
 		x.Unfit = min(x.Unfit+1, MaxUnfit)
 	}
 	x.List = slices.DeleteFunc(x.List, func(old FailedOn) bool { return old.Worker == f.Worker })
-	x.List = append(x.List[max(len(x.List)+1-MaxSetbacks, 0):], f)
+	x.List = append(x.List[max(len(x.List)+1-MaxFailedAttempts, 0):], f)
 }
 
-// InheritSetback lets a task that a client retries prefer another worker than the one on which from has failed. The
-// client may have removed the cause, so a success elsewhere proves nothing.
-func (t *Task) InheritSetback(from *Task, level uint64) {
+// InheritFailedAttempt lets a task that a client retries prefer another worker than the one on
+// which from has failed. The client may have removed the cause, so a success elsewhere proves
+// nothing.
+func (t *Task) InheritFailedAttempt(from *Task, level uint64) {
 	if level >= since.SickWorkers && from.State == Failed && from.Failures > 0 && from.Worker != "" {
-		t.AddSetback(FailedOn{Worker: from.Worker})
+		t.AddFailedAttempt(FailedOn{Worker: from.Worker})
 	}
 }
 
-// DropSetbacks removes the setbacks of a task that has ended.
-func (t *Task) DropSetbacks() {
-	if o := t.Options; o != nil && o.setbacks != nil {
-		o.setbacks = nil
+// DropFailedAttempts removes the failed attempts of a task that has ended.
+func (t *Task) DropFailedAttempts() {
+	if o := t.Options; o != nil && o.failedAttempts != nil {
+		o.failedAttempts = nil
 		if o.None() {
 			t.Options = nil // as after decoding
 		}
 	}
 }
 
-func (x *Setbacks) WasUnfit(worker string) bool {
+func (x *FailedAttempts) WasUnfit(worker string) bool {
 	return slices.ContainsFunc(x.List, func(f FailedOn) bool { return f.Unfit && f.Worker == worker })
 }
 
 // BeginRound lets a retry try all workers again.
-func (x *Setbacks) BeginRound() {
+func (x *FailedAttempts) BeginRound() {
 	x.Unfit = 0
 	for i := range x.List {
 		x.List[i].Unfit = false
@@ -110,7 +113,7 @@ func (x *Setbacks) BeginRound() {
 }
 
 // Workers returns the IDs in the list.
-func (x *Setbacks) Workers() (ids []string) {
+func (x *FailedAttempts) Workers() (ids []string) {
 	for _, f := range x.List {
 		ids = append(ids, f.Worker)
 	}
@@ -118,7 +121,7 @@ func (x *Setbacks) Workers() (ids []string) {
 }
 
 // Hosts returns the known hosts in the list, each once, the newest first.
-func (x *Setbacks) Hosts() (hosts []uint64) {
+func (x *FailedAttempts) Hosts() (hosts []uint64) {
 	for _, f := range slices.Backward(x.List) {
 		if f.Host != 0 && !slices.Contains(hosts, f.Host) {
 			hosts = append(hosts, f.Host)
@@ -127,7 +130,7 @@ func (x *Setbacks) Hosts() (hosts []uint64) {
 	return hosts
 }
 
-func (x *Setbacks) append(b []byte) []byte {
+func (x *FailedAttempts) append(b []byte) []byte {
 	b = append(b, x.Unfit, byte(x.Hold))
 	b = wire.AppendUint(b, uint64(len(x.List)))
 	for _, f := range x.List {
@@ -135,24 +138,24 @@ func (x *Setbacks) append(b []byte) []byte {
 		b = wire.AppendInt(b, f.At)
 		switch {
 		case f.Unfit:
-			b = append(b, unfitSetback)
+			b = append(b, unfitFailedAttempt)
 		case f.Host != 0:
-			b = wire.AppendUint(append(b, hostSetback), f.Host)
+			b = wire.AppendUint(append(b, hostFailedAttempt), f.Host)
 		default:
-			b = append(b, plainSetback)
+			b = append(b, plainFailedAttempt)
 		}
 	}
 	return b
 }
 
-func readSetbacks(r *wire.Reader) *Setbacks {
-	x := &Setbacks{Unfit: r.Byte(), Hold: Hold(r.Byte())}
+func readFailedAttempts(r *wire.Reader) *FailedAttempts {
+	x := &FailedAttempts{Unfit: r.Byte(), Hold: Hold(r.Byte())}
 	for range r.Count() {
 		f := FailedOn{Worker: r.String(), At: r.Int()}
 		switch r.Byte() {
-		case unfitSetback:
+		case unfitFailedAttempt:
 			f.Unfit = true
-		case hostSetback:
+		case hostFailedAttempt:
 			f.Host = r.Uint()
 		}
 		x.List = append(x.List, f)

@@ -50,48 +50,48 @@ type TaskOptions struct {
 
 // Tags of options. A tag is never used again for another option.
 const (
-	OptNeeds       = 1
-	optQueue       = 2
-	optKey         = 3
-	optUnique      = 4
-	optSpan        = 40
-	optSharing     = 50
-	optStanding    = 55
-	optTrace       = 60
-	optWork        = 70
-	optRequires    = 80
-	optAttached    = 100
-	optReleased    = 101
-	optFiles       = 102
-	optSetbacks    = 110
-	optResumable   = 120
-	optLossLimit   = 130
-	optSingledOut  = 131
-	optPostponed   = 132
-	optFingerprint = 180
-	optCaller      = 185
-	optRanVersion  = 191
-	optSentFrom    = 192
-	optTimerRemark = 193
-	optConfined    = 195
-	optOwnMessage  = 196
-	optStartsLate  = 197
-	optOrigin      = 198
-	optExpired     = 199
-	optBinding     = 200
-	optStep        = 205
-	optUnordered   = 206
-	optSending     = 207
-	optSequels     = 208
-	optDuplicates  = 210
-	optPlace       = 220
-	optNamesake    = 221
-	optReuseTerms  = 225
-	optReusedRun   = 226
-	optRace        = 240
-	optLedger      = 250
-	optStage       = 251
-	optNewest      = optStage
+	OptNeeds          = 1
+	optQueue          = 2
+	optKey            = 3
+	optUnique         = 4
+	optSpan           = 40
+	optSharing        = 50
+	optStanding       = 55
+	optTrace          = 60
+	optWork           = 70
+	optRequires       = 80
+	optAttached       = 100
+	optReleased       = 101
+	optFiles          = 102
+	optFailedAttempts = 110
+	optResumable      = 120
+	optLossLimit      = 130
+	optSingledOut     = 131
+	optPostponed      = 132
+	optFingerprint    = 180
+	optCaller         = 185
+	optRanVersion     = 191
+	optSentFrom       = 192
+	optTimerRemark    = 193
+	optConfined       = 195
+	optOwnMessage     = 196
+	optStartsLate     = 197
+	optOrigin         = 198
+	optExpired        = 199
+	optBinding        = 200
+	optStep           = 205
+	optUnordered      = 206
+	optSending        = 207
+	optSequels        = 208
+	optDuplicates     = 210
+	optPlace          = 220
+	optNamesake       = 221
+	optReuseTerms     = 225
+	optReusedRun      = 226
+	optRace           = 240
+	optLedger         = 250
+	optStage          = 251
+	optNewest         = optStage
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -161,8 +161,8 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Files != nil {
 		w.put(optFiles, o.Files.AppendTo(nil))
 	}
-	if o.setbacks != nil {
-		w.put(optSetbacks, o.setbacks.append(w.scratch[:0]))
+	if o.failedAttempts != nil {
+		w.put(optFailedAttempts, o.failedAttempts.append(w.scratch[:0]))
 	}
 	if o.Resumable != nil {
 		w.put(optResumable, o.Resumable.append(w.scratch[:0]))
@@ -406,16 +406,16 @@ type RunState struct {
 	ranVersion     uint64          // see RanVersion
 	SentFrom       string          // see SentFrom
 	Remarks        *Remarks
-	setbacks       *Setbacks    // nil unless attempts of the live task have failed
-	Resumable      *Resumable   // see scheduler/worker_loss.go
-	Race           *Race        // see scheduler/speculation.go
-	Binding        *Binding     // see retention/subtask_binding.go
-	Step           *StepLink    // see scheduler/step.go
-	Place          *KeptPlace   // see job_batch.go
-	Sending        *Sending     // see subtask.go
-	sequels        *Sequels     // see task_source.go
-	Confined       *Confinement // see access_handover.go
-	Deployment     *Deployment  // of a live call; not stored, see scheduler/deployment_calls.go
+	failedAttempts *FailedAttempts // nil unless attempts of the live task have failed
+	Resumable      *Resumable      // see scheduler/worker_loss.go
+	Race           *Race           // see scheduler/speculation.go
+	Binding        *Binding        // see retention/subtask_binding.go
+	Step           *StepLink       // see scheduler/step.go
+	Place          *KeptPlace      // see job_batch.go
+	Sending        *Sending        // see subtask.go
+	sequels        *Sequels        // see task_source.go
+	Confined       *Confinement    // see access_handover.go
+	Deployment     *Deployment     // of a live call; not stored, see scheduler/deployment_calls.go
 }
 
 // Remarks are rare facts about a task. They share a pointer, so that the options of all
@@ -534,8 +534,8 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 		o.Released = true
 	case optFiles:
 		o.Files = new(chunk.ReadManifest(r))
-	case optSetbacks:
-		o.setbacks = readSetbacks(r)
+	case optFailedAttempts:
+		o.failedAttempts = readFailedAttempts(r)
 	case optResumable:
 		o.Resumable = readResumable(r)
 	case optOwnMessage:
@@ -580,7 +580,7 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 func (o *RunState) none() bool {
 	explains := o.ranVersion != 0 || o.SentFrom != "" || o.Remarks != nil || o.sequels != nil
 	ofMessage := o.OwnMessage || o.StartsLate || o.Origin != "" || o.ExpiredMessage || o.Step != nil || o.SentUnordered
-	ofAttempts := o.Race != nil || o.setbacks != nil || o.Resumable != nil || o.Postponed || o.Place != nil
+	ofAttempts := o.Race != nil || o.failedAttempts != nil || o.Resumable != nil || o.Postponed || o.Place != nil
 	ofFiles := o.Released || o.Files != nil
 	ofDescent := o.Confined != nil || o.Sending != nil || o.namesake
 	return !explains && !ofMessage && !ofAttempts && !ofFiles && !ofDescent

@@ -92,7 +92,7 @@ type expectedTask struct {
 	timing
 	waitingAfter uint32 // 1 + its last attempt if it could start after the last step but for capacity, see checkPassing
 	expectedSharing
-	expectedSetbacks
+	expectedFailedAttempts
 	expectedRace
 	expectedHearing
 	step   *expectedStep // nil unless it is a part or message
@@ -800,7 +800,7 @@ func (c *checker) taskEnded(t *record.Task) {
 		c.w.fail("delay", "task %s ended before its time", t.ID)
 	}
 	k.final, k.current, k.result, k.blocked = t.State, nil, resultText(t), false
-	k.expectedSetbacks = expectedSetbacks{}
+	k.expectedFailedAttempts = expectedFailedAttempts{}
 	delete(c.returns.lost, k.id)
 	c.unfinishedTasks--
 	c.lastEnd = c.w.now

@@ -104,8 +104,8 @@ func (k *worker) sickReport(x *execution) attempts.Report {
 // mishaps has the statuses of attempts that have gone wrong and may be repeated.
 var mishaps = []record.Status{record.Failure, record.Unfit, record.Disturbed}
 
-// expectedSetbacks describes the attempts of a live task that have gone wrong.
-type expectedSetbacks struct {
+// expectedFailedAttempts describes the attempts of a live task that have gone wrong.
+type expectedFailedAttempts struct {
 	hasMishap bool
 	unfitOn   []string // workers that could not start the task since the last failure that counted
 }

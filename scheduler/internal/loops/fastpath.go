@@ -113,7 +113,7 @@ func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked re
 // that have ended soon.
 
 func readFastPathBackoff(r *wire.Reader) record.FastPathBackoff {
-	return record.FastPathBackoff{Until: r.Uint(), Setbacks: r.Uint()}
+	return record.FastPathBackoff{Until: r.Uint(), Misses: r.Uint()}
 }
 
 // JudgeForFastPath follows the success of a loop's task. If that task has created files or has

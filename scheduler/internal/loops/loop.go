@@ -276,7 +276,7 @@ func (r *RoundCutter) AdvanceCut(x *Step, at record.Moment) (mustCancel bool) {
 		return false
 	case r.dropIfHarmless(x, at):
 	case h.Phase == record.Computing:
-		h.CatchUp.Last, h.CatchUp.Setbacks = x.Round-1, 0
+		h.CatchUp.Last, h.CatchUp.FailedAttempts = x.Round-1, 0
 		r.Steps.AbandonStoreInterval(x, at.Now)
 	default:
 		return true

@@ -145,20 +145,21 @@ func (l *Store) LeaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 // the loop, because random code might not fail again. The loop repeats the rounds 11 to 16, and only then
 // counts as failed. Round 17 runs again, as an ordinary round, after a repair or if the task has a retry left.
 //
-// Random code can also fail while the loop catches up. That is a setback, and the first error stays. Each
-// setback halves the rounds up to the next store, and the loop gives up when a single round keeps failing.
+// Random code can also fail while the loop catches up. That is a miss, and the first error stays.
+// Each miss halves the rounds up to the next store, and the loop gives up when a single round keeps
+// failing.
 
 const (
 	// RoundsAfterFailure is the number of ordinary rounds after a failed attempt. In these, a retry
 	// costs one task and no store interval.
 	RoundsAfterFailure = 10
-	// triesOfRound is 1 << the number of further setbacks after which a loop gives up a store
+	// triesOfRound is 1 << the number of further misses after which a loop gives up a store
 	// interval of one round.
 	triesOfRound = 1 << 3
 )
 
 func readCatchUp(r *wire.Reader) record.Recovery {
-	return record.Recovery{Last: r.Uint(), Setbacks: r.Uint(), OrdinaryUntil: r.Uint(), Round: r.Uint(), Position: r.Uint(),
+	return record.Recovery{Last: r.Uint(), FailedAttempts: r.Uint(), OrdinaryUntil: r.Uint(), Round: r.Uint(), Position: r.Uint(),
 		InPart: r.Bool(), UsesRetry: r.Bool(), IsSkipped: r.Bool()}
 }
 
@@ -183,7 +184,7 @@ func (x *Step) LastOfStoreInterval() uint64 {
 		return x.Rounds
 	}
 	c := &x.StoreInterval.CatchUp
-	return min(x.Rounds, x.Done+max((c.Last-x.Done)>>c.Setbacks, 1))
+	return min(x.Rounds, x.Done+max((c.Last-x.Done)>>c.FailedAttempts, 1))
 }
 
 // catchUpToRound plans the rounds after the end of a store interval whose present round is spoilt.
@@ -191,12 +192,12 @@ func (x *Step) LastOfStoreInterval() uint64 {
 func (x *Step) catchUpToRound(ordinaryUntil uint64) {
 	c := &x.StoreInterval.CatchUp
 	if x.StoreInterval.FailedRound == 0 {
-		c.Last, c.Setbacks = x.Round-1, 0
+		c.Last, c.FailedAttempts = x.Round-1, 0
 		c.RestUntil(ordinaryUntil)
 		return
 	}
-	c.Setbacks++
-	if !x.IsCatchingUp() || (c.Last-x.Done)*triesOfRound>>c.Setbacks == 0 {
+	c.FailedAttempts++
+	if !x.IsCatchingUp() || (c.Last-x.Done)*triesOfRound>>c.FailedAttempts == 0 {
 		c.Last = x.Done
 	}
 }

@@ -94,7 +94,7 @@ func (d *Doubt) AppendMarks(marks []placement.Mark) []placement.Mark {
 	return marks
 }
 
-// counts reports whether pending includes a setback of a task of the work.
+// counts reports whether pending includes a failed attempt of a task of the work.
 func (d *Doubt) counts(f record.FailedOn) bool {
 	return f.Worker == d.worker.ID && !f.Unfit && d.pending > 0 && d.since != 0 && f.At >= d.since
 }
@@ -132,8 +132,8 @@ func (h *Health) Get(w *record.Worker, work record.WorkID) *Doubt {
 	return nil
 }
 
-// Failed records a failed attempt on a worker, before the task has this setback. unfit means that the attempt
-// could not start or could not be stored.
+// Failed records a failed attempt on a worker, before the task has this failed attempt. unfit means
+// that the attempt could not start or could not be stored.
 func (h *Health) Failed(w *record.Worker, t *record.Task, cause string, unfit bool, now int64) {
 	d := h.Get(w, t.Work())
 	if d == nil {
@@ -151,7 +151,7 @@ func (h *Health) Failed(w *record.Worker, t *record.Task, cause string, unfit bo
 	d.failedAt, d.Task, d.Cause = now, t.ID, cause[:min(len(cause), record.MaxCauseBytes)]
 	d.Unfit = d.Unfit || unfit
 	d.excused = d.excused && unfit
-	if !unfit && !slices.ContainsFunc(t.Setbacks().List, d.counts) {
+	if !unfit && !slices.ContainsFunc(t.FailedAttempts().List, d.counts) {
 		d.failures++
 		d.pending++
 	}

@@ -109,7 +109,7 @@ func (l *List) Draining(id string, incarnation uint64) *record.Worker {
 
 // Avoided returns the rules with which a live task avoids workers.
 func (h *Health) Avoided(t *record.Task) []placement.Avoid {
-	return h.rules(t, t.Setbacks().Hold)
+	return h.rules(t, t.FailedAttempts().Hold)
 }
 
 // rules returns the rules of a task for a hold, the most important first.
@@ -124,7 +124,7 @@ func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoi
 	work := t.Work()
 	own := func(unfit bool, grade uint64) {
 		first := len(rules)
-		for _, f := range slices.Backward(t.Setbacks().List) {
+		for _, f := range slices.Backward(t.FailedAttempts().List) {
 			if hold == record.HeldByTask && f.Unfit == unfit {
 				rules = append(rules, placement.Avoid{Worker: f.Worker, Mark: work.Mark(grade)})
 			}
@@ -137,7 +137,7 @@ func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoi
 	if h.hasAside(work) {
 		rules = append(rules, placement.Avoid{Mark: work.Mark(record.AsideMark)})
 	}
-	switch hosts := t.Setbacks().Hosts(); {
+	switch hosts := t.FailedAttempts().Hosts(); {
 	case hold == record.NotHeld:
 	case len(hosts) == 0:
 		rules = append(rules, placement.Avoid{Mark: work.Mark(record.SuspectMark)}, placement.Avoid{Mark: work.Mark(record.PendingMark)})
@@ -163,7 +163,7 @@ func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoi
 
 // Hold makes a task that is no candidate wait for a better worker than w. It reports whether there is one.
 func (h *Health) Hold(t *record.Task, w *placement.Worker) bool {
-	x := t.Setbacks()
+	x := t.FailedAttempts()
 	if len(x.List) == 0 || x.Hold != record.NotHeld || h.Placement.AvoidingSets() >= record.MaxAvoidingSets {
 		return false
 	}
@@ -182,7 +182,7 @@ func (h *Health) Hold(t *record.Task, w *placement.Worker) bool {
 
 // Release ends the hold of a task that starts.
 func (h *Health) Release(t *record.Task) {
-	if x := t.Setbacks(); x.Hold != record.NotHeld {
+	if x := t.FailedAttempts(); x.Hold != record.NotHeld {
 		x.Hold = record.NotHeld
 		h.Placement.SetAvoided(&t.Placing, h.Avoided(t))
 	}
