@@ -399,7 +399,7 @@ func (s *State) clearNamespace(n *record.Namespace, by *record.Task) {
 	if n.Exists() {
 		s.followLoops(n, by, s.steps.RemovalOfMarked(n.Name))
 		s.gate.FollowRemoval(n, by, s.moment())
-		record.SequelList{Rec: s.rec}.NoteRemoval(n.Name, s.moment())
+		record.LaterEventList{Rec: s.rec}.NoteRemoval(n.Name, s.moment())
 		s.blocked.MarkChanged(n.Name)
 	}
 	removed := record.Effect{Kind: record.NamespaceRemoved, Namespace: n.Name}

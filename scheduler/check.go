@@ -87,7 +87,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		return nil
 	})
 	each(record.MarksPrefix, decodes(loops.DecodeMarks))
-	each(record.SequelPrefix, decodes(record.DecodeSequel))
+	each(record.LaterEventPrefix, decodes(record.DecodeLaterEvent))
 	s.retention.Check(each)
 	ledger.Check(each)
 	var bytes uint64

@@ -171,15 +171,15 @@ func (s *State) leaveStep(t *record.Task) {
 func (s *State) storeFinished(t *record.Task) {
 	isSpent := t.IsSpentMessage() && s.dependencies.Count[t.ID] == 0 && t.Options.Binding == nil
 	if t.State == record.Succeeded {
-		record.SequelList{Rec: s.rec}.NoteSuccess(t, s.Level)
+		record.LaterEventList{Rec: s.rec}.NoteSuccess(t, s.Level)
 	}
 	if t.IsVoid() || isSpent {
 		s.blobs.Chunks.Unpin(t.LargeResult)
 		s.retention.ReleaseFinished(t, s.moment())
 		return
 	}
-	if t.State != record.Succeeded && s.Level >= since.RecordedSequels {
-		record.SequelList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
+	if t.State != record.Succeeded && s.Level >= since.RecordedLaterEvents {
+		record.LaterEventList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
 	}
 	rec := s.encoder.record(t)
 	s.rec.Put("t/"+t.ID, rec)

@@ -508,7 +508,7 @@ func factsInJob(of *record.Task, level uint64) record.TaskFacts {
 func (s *State) Cautions(t *record.Task, now int64) (codes []string, refusal string) {
 	now = max(now, s.Clock)
 	refusal = s.refusalOfRetry(t)
-	followed := record.SequelList{Rec: s.rec}.Of(t)
+	followed := record.LaterEventList{Rec: s.rec}.Of(t)
 	add := func(code string, applies bool) {
 		if applies {
 			codes = append(codes, code)
@@ -538,5 +538,5 @@ func (s *State) refusalOfRetry(t *record.Task) string {
 // KeyHasSucceeded reports whether a task with the unique key of a failed or cancelled task has succeeded
 // since that failure. isKnown is false if the task has no key, or has ended at an earlier level.
 func (s *State) KeyHasSucceeded(t *record.Task) (hasSucceeded, isKnown bool) {
-	return record.SequelList{Rec: s.rec}.Of(t)&record.KeySuccess != 0, t.Sequels().Watched&record.KeySuccess != 0
+	return record.LaterEventList{Rec: s.rec}.Of(t)&record.KeySuccess != 0, t.LaterEvents().Watched&record.KeySuccess != 0
 }

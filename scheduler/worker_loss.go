@@ -115,8 +115,8 @@ func (s *State) ageChanged(t *record.Task) {
 // describeAwaitedAttempt describes the wait for a task of the worker, or returns "" if it is not
 // silent. loop is the loop in whose store interval the task runs, or nil.
 func describeAwaitedAttempt(w *record.Worker, t *record.Task, loop *loops.Step) string {
-	describe := func(sequel string, left int64) string {
-		return "its worker " + w.ID + ", which is silent; " + sequel + " within " + strconv.FormatInt((left+record.Second-1)/record.Second, 10) + " s"
+	describe := func(laterEvent string, left int64) string {
+		return "its worker " + w.ID + ", which is silent; " + laterEvent + " within " + strconv.FormatInt((left+record.Second-1)/record.Second, 10) + " s"
 	}
 	if a := loops.WaitForStoreInterval(w, loop); a != nil {
 		return describe("the loop repeats its rounds", a.Left)

@@ -82,7 +82,7 @@ const (
 	optStep           = 205
 	optUnordered      = 206
 	optSending        = 207
-	optSequels        = 208
+	optLaterEvents    = 208
 	optDuplicates     = 210
 	optPlace          = 220
 	optNamesake       = 221
@@ -413,7 +413,7 @@ type RunState struct {
 	Step           *StepLink       // see scheduler/step.go
 	Place          *KeptPlace      // see job_batch.go
 	Sending        *Sending        // see subtask.go
-	sequels        *Sequels        // see task_source.go
+	laterEvents    *LaterEvents    // see task_source.go
 	Confined       *Confinement    // see access_handover.go
 	Deployment     *Deployment     // of a live call; not stored, see scheduler/deployment_calls.go
 }
@@ -493,8 +493,8 @@ func (o *RunState) writeOfMessage(w *optionWriter) {
 	if o.Sending != nil {
 		w.put(optSending, o.Sending.append(w.scratch[:0]))
 	}
-	if o.sequels != nil {
-		w.put(optSequels, o.sequels.append(w.scratch[:0]))
+	if o.laterEvents != nil {
+		w.put(optLaterEvents, o.laterEvents.append(w.scratch[:0]))
 	}
 }
 
@@ -554,8 +554,8 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 		o.Place = readKeptPlace(r)
 	case optSending:
 		o.Sending = readSending(r)
-	case optSequels:
-		o.sequels = readSequels(r)
+	case optLaterEvents:
+		o.laterEvents = readLaterEvents(r)
 	case optLedger:
 		o.SetLedgerFacts(readLedgerFacts(r))
 	case optStage:
@@ -578,7 +578,7 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 
 // none reports whether the record needs no field. Those that it omits occur only beside an option.
 func (o *RunState) none() bool {
-	explains := o.ranVersion != 0 || o.SentFrom != "" || o.Remarks != nil || o.sequels != nil
+	explains := o.ranVersion != 0 || o.SentFrom != "" || o.Remarks != nil || o.laterEvents != nil
 	ofMessage := o.OwnMessage || o.StartsLate || o.Origin != "" || o.ExpiredMessage || o.Step != nil || o.SentUnordered
 	ofAttempts := o.Race != nil || o.failedAttempts != nil || o.Resumable != nil || o.Postponed || o.Place != nil
 	ofFiles := o.Released || o.Files != nil

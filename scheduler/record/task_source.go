@@ -193,8 +193,8 @@ func (t *Task) MayBeSeen() bool {
 // that message fails. It then says "parked", which succeeds. A retry of the first message would leave
 // the bike taken for ever, but the history of the bike forgets the second one after ten versions.
 //
-// So from the level RecordedSequels on, a task that fails or is cancelled watches a few subjects. Each
-// subject has a record for as long as it is watched, with the newest event:
+// So from the level RecordedLaterEvents on, a task that fails or is cancelled watches a few
+// subjects. Each subject has a record for as long as it is watched, with the newest event:
 //
 //	gl/m <receiver> <sender>   a message has succeeded
 //	gl/k <unique key>          a task with the key has succeeded
@@ -202,56 +202,57 @@ func (t *Task) MayBeSeen() bool {
 //
 // A retry copies these facts into the task, so that they are still there if it fails again. No rule
 // of the state machine depends on them.
-const SequelPrefix = "gl/"
+const LaterEventPrefix = "gl/"
 
-// SequelSet is a set of things that can follow the failure of a task.
-type SequelSet uint8
+// LaterEventSet is a set of things that can follow the failure of a task.
+type LaterEventSet uint8
 
 const (
-	LaterMessage SequelSet = 1 << iota
+	LaterMessage LaterEventSet = 1 << iota
 	KeySuccess
 	NamespaceRemoval
 	DeadlineRemoval // by a retry; it needs no record
 )
 
-// watchedSequels are those with a record.
-var watchedSequels = []SequelSet{LaterMessage, KeySuccess, NamespaceRemoval}
+// watchedLaterEvents are those with a record.
+var watchedLaterEvents = []LaterEventSet{LaterMessage, KeySuccess, NamespaceRemoval}
 
-// Sequels is the option of a task that has failed or was cancelled, or needs its sender for that case. It is replaced, and never changed.
-type Sequels struct {
-	sender  string    // see RecordSender
-	Watched SequelSet // the records count the task
-	known   SequelSet // these had happened before a retry
+// LaterEvents is the option of a task that has failed or was cancelled, or needs its sender for
+// that case. It is replaced, and never changed.
+type LaterEvents struct {
+	sender  string        // see RecordSender
+	Watched LaterEventSet // the records count the task
+	known   LaterEventSet // these had happened before a retry
 }
 
-func (x *Sequels) append(b []byte) []byte {
+func (x *LaterEvents) append(b []byte) []byte {
 	return append(wire.AppendString(b, x.sender), byte(x.Watched), byte(x.known))
 }
 
-func readSequels(r *wire.Reader) *Sequels {
-	return &Sequels{sender: r.String(), Watched: SequelSet(r.Byte()), known: SequelSet(r.Byte())}
+func readLaterEvents(r *wire.Reader) *LaterEvents {
+	return &LaterEvents{sender: r.String(), Watched: LaterEventSet(r.Byte()), known: LaterEventSet(r.Byte())}
 }
 
-// Sequels returns a copy of that option, or the zero value.
-func (t *Task) Sequels() Sequels {
-	if t.Options == nil || t.Options.sequels == nil {
-		return Sequels{}
+// LaterEvents returns a copy of that option, or the zero value.
+func (t *Task) LaterEvents() LaterEvents {
+	if t.Options == nil || t.Options.laterEvents == nil {
+		return LaterEvents{}
 	}
-	return *t.Options.sequels
+	return *t.Options.laterEvents
 }
 
-// subjectOf returns the key of the record for one of the watchedSequels.
-func (t *Task) subjectOf(x SequelSet) string {
+// subjectOf returns the key of the record for one of the watchedLaterEvents.
+func (t *Task) subjectOf(x LaterEventSet) string {
 	switch x {
 	case LaterMessage:
-		return SequelPrefix + "m " + t.Namespace + " " + t.sender()
+		return LaterEventPrefix + "m " + t.Namespace + " " + t.sender()
 	case KeySuccess:
-		return SequelPrefix + "k " + t.Options.Unique.Key
+		return LaterEventPrefix + "k " + t.Options.Unique.Key
 	}
 	return removalSubject(t.Namespace)
 }
 
-func removalSubject(namespace string) string { return SequelPrefix + "n " + namespace }
+func removalSubject(namespace string) string { return LaterEventPrefix + "n " + namespace }
 
 // sender returns the namespace that has sent a message, or "" for any other task. A sender without a
 // namespace is known by its task.
@@ -269,55 +270,55 @@ func (t *Task) SendingNamespace() string {
 	if t.IsOwnMessage() {
 		return t.Namespace
 	}
-	return cmp.Or(t.SentFrom(), t.Sending().From, t.Sequels().sender)
+	return cmp.Or(t.SentFrom(), t.Sending().From, t.LaterEvents().sender)
 }
 
 // RecordSender marks a new message of a cell outside all steps. Other messages know their sender already.
 func (t *Task) RecordSender(parent *Task, level uint64) {
-	lacksSender := level >= since.RecordedSequels && t.Source() == source.Message && t.SendingNamespace() == ""
+	lacksSender := level >= since.RecordedLaterEvents && t.Source() == source.Message && t.SendingNamespace() == ""
 	if lacksSender && parent.Namespace != "" {
-		t.EnsureOptions().sequels = &Sequels{sender: parent.Namespace}
+		t.EnsureOptions().laterEvents = &LaterEvents{sender: parent.Namespace}
 	}
 }
 
-// SequelRecord is the record of a subject. Its newest event has a log time, and an order that decides
-// between equal times. For a message, they are those of its submission.
-type SequelRecord struct {
+// LaterEventRecord is the record of a subject. Its newest event has a log time, and an order that
+// decides between equal times. For a message, they are those of its submission.
+type LaterEventRecord struct {
 	watchers uint64
 	time     int64
 	order    uint64
 }
 
-func (x SequelRecord) isAfter(time int64, order uint64) bool {
+func (x LaterEventRecord) isAfter(time int64, order uint64) bool {
 	return cmp.Or(cmp.Compare(x.time, time), cmp.Compare(x.order, order)) > 0
 }
 
-func DecodeSequel(b []byte) (x SequelRecord, err error) {
+func DecodeLaterEvent(b []byte) (x LaterEventRecord, err error) {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != RecordVersion {
 		return x, &VersionError{"record of the events after a failure", v, RecordVersion}
 	}
-	x = SequelRecord{watchers: r.Uint(), time: r.Int(), order: r.Uint()}
+	x = LaterEventRecord{watchers: r.Uint(), time: r.Int(), order: r.Uint()}
 	return x, r.Done()
 }
 
-// SequelList reads and writes the records of all subjects.
-type SequelList struct{ Rec Records }
+// LaterEventList reads and writes the records of all subjects.
+type LaterEventList struct{ Rec Records }
 
 // get returns the zero value for a subject that nobody watches. It panics if the record is damaged.
-func (l SequelList) get(subject string) SequelRecord {
+func (l LaterEventList) get(subject string) LaterEventRecord {
 	b := l.Rec.Get(subject)
 	if b == nil {
-		return SequelRecord{}
+		return LaterEventRecord{}
 	}
-	x, err := DecodeSequel(b)
+	x, err := DecodeLaterEvent(b)
 	if err != nil {
 		panic("scheduler: events after a failure: " + err.Error())
 	}
 	return x
 }
 
-func (l SequelList) put(subject string, x SequelRecord) {
+func (l LaterEventList) put(subject string, x LaterEventRecord) {
 	if x.watchers == 0 {
 		l.Rec.Delete(subject)
 		return
@@ -327,23 +328,23 @@ func (l SequelList) put(subject string, x SequelRecord) {
 }
 
 // note records an event if its subject is watched.
-func (l SequelList) note(subject string, time int64, order uint64) {
+func (l LaterEventList) note(subject string, time int64, order uint64) {
 	if x := l.get(subject); x.watchers > 0 && !x.isAfter(time, order) {
-		l.put(subject, SequelRecord{watchers: x.watchers, time: time, order: order})
+		l.put(subject, LaterEventRecord{watchers: x.watchers, time: time, order: order})
 	}
 }
 
 // NoteRemoval records that a namespace is removed.
-func (l SequelList) NoteRemoval(namespace string, at Moment) {
-	if at.Level >= since.RecordedSequels {
+func (l LaterEventList) NoteRemoval(namespace string, at Moment) {
+	if at.Level >= since.RecordedLaterEvents {
 		l.note(removalSubject(namespace), at.Now, 0)
 	}
 }
 
 // NoteSuccess records that a task has succeeded. A message counts even if it has changed no variable:
 // the bike above was still parked when the second message said so.
-func (l SequelList) NoteSuccess(t *Task, level uint64) {
-	if level < since.RecordedSequels {
+func (l LaterEventList) NoteSuccess(t *Task, level uint64) {
+	if level < since.RecordedLaterEvents {
 		return
 	}
 	if t.sender() != "" {
@@ -356,11 +357,11 @@ func (l SequelList) NoteSuccess(t *Task, level uint64) {
 
 // Watch lets a task that has just failed or was cancelled watch its subjects. n is its namespace, which
 // need not exist.
-func (l SequelList) Watch(t *Task, n *Namespace) {
+func (l LaterEventList) Watch(t *Task, n *Namespace) {
 	if t.Job != "" { // it always has a caution
 		return
 	}
-	x := t.Sequels()
+	x := t.LaterEvents()
 	if t.sender() != "" {
 		x.Watched |= LaterMessage
 	}
@@ -377,63 +378,64 @@ func (l SequelList) Watch(t *Task, n *Namespace) {
 	if x.Watched == 0 {
 		return
 	}
-	t.EnsureOptions().sequels = &x
-	for _, sequel := range watchedSequels {
-		if x.Watched&sequel != 0 {
-			record := l.get(t.subjectOf(sequel))
+	t.EnsureOptions().laterEvents = &x
+	for _, laterEvent := range watchedLaterEvents {
+		if x.Watched&laterEvent != 0 {
+			record := l.get(t.subjectOf(laterEvent))
 			record.watchers++
-			l.put(t.subjectOf(sequel), record)
+			l.put(t.subjectOf(laterEvent), record)
 		}
 	}
 }
 
 // Unwatch is the opposite of watch. The task keeps what has happened so far, in case it runs again.
-func (l SequelList) Unwatch(t *Task) {
-	x := t.Sequels()
+func (l LaterEventList) Unwatch(t *Task) {
+	x := t.LaterEvents()
 	if x.Watched == 0 {
 		return
 	}
 	known := l.Of(t)
-	for _, sequel := range watchedSequels {
-		if x.Watched&sequel != 0 {
-			record := l.get(t.subjectOf(sequel))
+	for _, laterEvent := range watchedLaterEvents {
+		if x.Watched&laterEvent != 0 {
+			record := l.get(t.subjectOf(laterEvent))
 			record.watchers--
-			l.put(t.subjectOf(sequel), record)
+			l.put(t.subjectOf(laterEvent), record)
 		}
 	}
 	t.EndWatch(known)
 }
 
 // EndWatch follows the removal of a task from the records of its subjects.
-func (t *Task) EndWatch(known SequelSet) {
-	if t.Sequels().Watched != 0 {
-		t.keepSequels(known)
+func (t *Task) EndWatch(known LaterEventSet) {
+	if t.LaterEvents().Watched != 0 {
+		t.keepLaterEvents(known)
 	}
 }
 
-// keepSequels adds facts that a task keeps through its retries. The task watches nothing afterwards.
-func (t *Task) keepSequels(known SequelSet) {
-	x := Sequels{sender: t.Sequels().sender, known: t.Sequels().known | known}
-	t.EnsureOptions().sequels = nil
-	if x != (Sequels{}) {
-		t.Options.sequels = &x
+// keepLaterEvents adds facts that a task keeps through its retries. The task watches nothing
+// afterwards.
+func (t *Task) keepLaterEvents(known LaterEventSet) {
+	x := LaterEvents{sender: t.LaterEvents().sender, known: t.LaterEvents().known | known}
+	t.EnsureOptions().laterEvents = nil
+	if x != (LaterEvents{}) {
+		t.Options.laterEvents = &x
 	}
 }
 
 // Of returns what has followed the failures of a task.
-func (l SequelList) Of(t *Task) SequelSet {
-	x := t.Sequels()
-	for _, sequel := range watchedSequels {
-		if x.Watched&sequel == 0 {
+func (l LaterEventList) Of(t *Task) LaterEventSet {
+	x := t.LaterEvents()
+	for _, laterEvent := range watchedLaterEvents {
+		if x.Watched&laterEvent == 0 {
 			continue
 		}
-		record := l.get(t.subjectOf(sequel))
+		record := l.get(t.subjectOf(laterEvent))
 		hasFollowed := record.time >= t.Finished
-		if sequel == LaterMessage {
+		if laterEvent == LaterMessage {
 			hasFollowed = record.isAfter(t.Submitted, t.Order)
 		}
 		if hasFollowed {
-			x.known |= sequel
+			x.known |= laterEvent
 		}
 	}
 	return x.known

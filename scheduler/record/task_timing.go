@@ -208,8 +208,8 @@ func (t *Task) RenewDeadline(at Moment) {
 		return
 	}
 	t.Options.Deadline = 0
-	if at.Level >= since.RecordedSequels {
-		t.keepSequels(DeadlineRemoval)
+	if at.Level >= since.RecordedLaterEvents {
+		t.keepLaterEvents(DeadlineRemoval)
 	}
 }
 

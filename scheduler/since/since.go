@@ -439,8 +439,9 @@ const (
 	// RecordedSetups is the level from which the mark of a loop has its setup, and the changes of the
 	// variables that it only reads. See namespaces/loop_markers.go and namespaces/loop_markers.go.
 	RecordedSetups = 11
-	// RecordedSequels is the level from which the farm records what follows the failure of a task. See record/task_source.go.
-	RecordedSequels = 11
+	// RecordedLaterEvents is the level from which the farm records what follows the failure of a
+	// task. See record/task_source.go.
+	RecordedLaterEvents = 11
 
 	// GenuineParts is the level from which a message with the ID of a part does not pass for that part. See LivePart.
 	GenuineParts = 12

@@ -60,11 +60,11 @@ func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
 	return standsAlone && !k.call.orphaned && o.isServed(k)
 }
 
-// hasSequel reports whether the model can explain the cautions of a failed task. It checks the three
-// cautions that need a later event: a retry, a namespace that was created again, or a later message
-// that has succeeded. It finds only cautions without a reason. The generated histories of package
-// scheduler find the missing ones.
-func (o *operator) hasSequel(k *expectedTask, codes []string) bool {
+// hasLaterEvent reports whether the model can explain the cautions of a failed task. It checks the
+// three cautions that need a later event: a retry, a namespace that was created again, or a later
+// message that has succeeded. It finds only cautions without a reason. The generated histories of
+// package scheduler find the missing ones.
+func (o *operator) hasLaterEvent(k *expectedTask, codes []string) bool {
 	isUnfounded := func(code string) bool {
 		switch code {
 		case caution.Late:
@@ -97,7 +97,7 @@ func (o *operator) checkCautions() {
 		}
 	}
 	for _, t := range with {
-		if k := o.tasks[t.Id]; o.isOrdinaryMessage(k) && o.harmOfRetry(k) == "" && !o.hasSequel(k, t.Cautions.Codes) {
+		if k := o.tasks[t.Id]; o.isOrdinaryMessage(k) && o.harmOfRetry(k) == "" && !o.hasLaterEvent(k, t.Cautions.Codes) {
 			o.w.fail("caution", "the ordinary message %s has the cautions %v", k.id, t.Cautions)
 		}
 	}

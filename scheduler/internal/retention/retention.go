@@ -297,7 +297,7 @@ func (r *Store) RetainTask(t *record.Task, size uint64, at record.Moment) {
 	}
 	kind, keep := byte(record.ListedTask), t.Timing().Keep
 	hasBinding := t.Source().Bound() || t.Source() == source.Request
-	isInOtherRecords := t.ListingKeys() != nil || t.Sequels().Watched != 0
+	isInOtherRecords := t.ListingKeys() != nil || t.LaterEvents().Watched != 0
 	if t.HasValues() || t.HasFurtherRecords() || isInOtherRecords || hasBinding {
 		kind = record.ListedLarge
 	}
@@ -554,7 +554,7 @@ func (r *Store) deleteFinished(t *record.Task) {
 	r.Observer.Removed(t.ID, t.Finished)
 	r.Blobs.Chunks.Unpin(t.LargeResult)
 	active.ReusableTasks{Rec: r.rec}.Remove(t)
-	record.SequelList{Rec: r.rec}.Unwatch(t)
+	record.LaterEventList{Rec: r.rec}.Unwatch(t)
 	for _, key := range t.ListingKeys() {
 		r.rec.Delete(key)
 	}
@@ -564,7 +564,7 @@ func (r *Store) deleteFinished(t *record.Task) {
 // RemoveRetained removes a finished task before its retention period ends.
 func (r *Store) RemoveRetained(t *record.Task) {
 	if k := r.Kept.ByID[t.ID]; k != nil {
-		followed := record.SequelList{Rec: r.rec}.Of(t)
+		followed := record.LaterEventList{Rec: r.rec}.Of(t)
 		r.Kept.remove(k)
 		r.removeFinished(t.ID) // it reads its own copy of the task, but the caller can revive t
 		t.EndWatch(followed)

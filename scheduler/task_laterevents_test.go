@@ -35,18 +35,19 @@ func (s *bank) failAgain() {
 	s.report("o/1", record.Complete{Status: record.Failure, Cause: panicked})
 }
 
-func (s *bank) wantNoSequelRecords() {
+func (s *bank) wantNoLaterEventRecords() {
 	s.t.Helper()
-	s.state.rec.Scan(record.SequelPrefix, "", func(key string, _ []byte) bool {
+	s.state.rec.Scan(record.LaterEventPrefix, "", func(key string, _ []byte) bool {
 		s.t.Errorf("nobody watches %q", key)
 		return true
 	})
 }
 
-// atBothLevels runs a test, whose function since returns a caution only at the level RecordedSequels.
+// atBothLevels runs a test, whose function since returns a caution only at the level
+// RecordedLaterEvents.
 func atBothLevels(t *testing.T, test func(s *bank, since func(string) string)) {
-	test(newBankOfLevel(t, since.RecordedSequels-1), func(string) string { return "" })
-	test(newBankOfLevel(t, since.RecordedSequels), func(code string) string { return code })
+	test(newBankOfLevel(t, since.RecordedLaterEvents-1), func(string) string { return "" })
+	test(newBankOfLevel(t, since.RecordedLaterEvents), func(code string) string { return code })
 }
 
 func TestCautionOfAnOvertakenMessage(t *testing.T) {
@@ -64,12 +65,12 @@ func TestCautionOfAnOvertakenMessage(t *testing.T) {
 		s.failAgain()
 		s.wantCautions("o/1", 0, since("overtaken"))
 		s.want(record.OK, s.admin, &record.RemoveTask{ID: "o/1"})
-		s.wantNoSequelRecords()
+		s.wantNoLaterEventRecords()
 	})
 }
 
 func TestRetryOfAnEarlierMessageOvertakesNothing(t *testing.T) {
-	s := newBankOfLevel(t, since.RecordedSequels)
+	s := newBankOfLevel(t, since.RecordedLaterEvents)
 	s.failMessage(func(*record.Submit) {})
 	s.state.Advance(s.state.Clock + record.Second)
 	s.deliver("second", "acct-1", record.Complete{Status: record.Failure, Cause: panicked})
@@ -77,7 +78,7 @@ func TestRetryOfAnEarlierMessageOvertakesNothing(t *testing.T) {
 	s.report("o/1", changing("taken"))
 	s.wantCautions("second/1", 0, "")
 	s.state.Advance(s.state.Clock + 2*record.Retention)
-	s.wantNoSequelRecords()
+	s.wantNoLaterEventRecords()
 }
 
 func TestCautionOfADeadlineOutlastsARetry(t *testing.T) {
@@ -102,7 +103,7 @@ func TestCautionOfARemovedReceiverOutlastsItsNamesake(t *testing.T) {
 }
 
 func TestFirstMessageOfAnObjectLosesItsCaution(t *testing.T) {
-	s := newBankOfLevel(t, since.RecordedSequels)
+	s := newBankOfLevel(t, since.RecordedLaterEvents)
 	s.failMessage(func(c *record.Submit) { c.Namespace = "acct-3" })
 	s.want(record.OK, s.admin, methodCall("stock", "acct-3", "A.Pay", ""))
 	s.send("stock")
