@@ -144,14 +144,14 @@ func (s *State) saveCheckpoint(c *record.SaveCheckpoint) record.Result {
 	last, _ := old.LastSaveOf(c.Attempt)
 	now := blobs.LastSave{Attempt: c.Attempt, Number: c.Number, PaidUntil: max(last.PaidUntil, s.Clock) + CheckpointInterval}
 	if lead := old.LeadOver(c.Attempt); lead > 0 {
-		old.Rival, old.Lead = now, lead-1
+		old.Competitor, old.Lead = now, lead-1
 		s.checkpoints.Describe(old)
 		return record.Result{Code: record.OK}
 	}
 	x := &blobs.Checkpoint{Task: c.Task, Input: c.Input, LastSave: now, Saved: s.Clock, Size: uint64(len(c.Data)), Files: c.Files}
 	x.Basis, _ = s.checkpointBasis(&c.CheckpointAccess)
 	if other := s.tasks.ByID[c.Task].OtherAttempt(c.Attempt); other != nil {
-		x.Rival, _ = old.LastSaveOf(other.Attempt)
+		x.Competitor, _ = old.LastSaveOf(other.Attempt)
 		x.Lead = old.LeadOver(other.Attempt) + 1
 	}
 	s.checkpoints.Put(x, c.Data)

@@ -53,7 +53,7 @@ func (s *State) WaitsFor(t *record.Task) string {
 	case !t.Placing.Joined():
 		return ""
 	}
-	unnamed := rivals{WaitReasons: s.WaitReasons(), anonymous: true}
+	unnamed := blockers{WaitReasons: s.WaitReasons(), anonymous: true}
 	reason := unnamed.describer.WaitsFor(&t.Placing) + unnamed.describeAhead(t)
 	if t.Resumable(t.Worker, t.Incarnation, t.Attempt) && t.Options.Resumable.Blamed && s.workers.Get(t.Worker) == nil {
 		reason += "; its attempt continues if the lost worker " + t.Worker + " returns first"
@@ -148,8 +148,8 @@ func (w WaitReasons) ofPlacement(t *placement.Task, queue, job string) record.Wa
 // ordinary turns.
 const notableWait = 3 * record.Second
 
-// rivals describes the work in the way of tasks. It is valid until the state changes.
-type rivals struct {
+// blockers describes the work in the way of tasks. It is valid until the state changes.
+type blockers struct {
 	WaitReasons
 	token     *record.Token // nil sees everything
 	anonymous bool          // the reader is unknown, so no work has a name
@@ -162,14 +162,14 @@ type workerSlots struct {
 	pool   placement.Pool
 }
 
-func (w WaitReasons) rivalsFor(token *record.Token) *rivals {
-	return &rivals{WaitReasons: w, token: token, occupants: map[workerSlots][]*record.Task{}}
+func (w WaitReasons) blockersFor(token *record.Token) *blockers {
+	return &blockers{WaitReasons: w, token: token, occupants: map[workerSlots][]*record.Task{}}
 }
 
 // OfTask is like State.WaitsFor, but names the work in the way as far as a token sees it. It returns ""
 // if it has nothing to add. The token can be nil. now is the log time, or 0 if that is unknown.
 func (w WaitReasons) OfTask(t *record.Task, token *record.Token, now int64) string {
-	r := w.rivalsFor(token)
+	r := w.blockersFor(token)
 	if t.State == record.Running && max(now, w.state.Clock)-t.Started >= notableWait {
 		if first := r.inTheWayOnWorker(t); len(first) > 0 {
 			return r.describeBusy(w.state.workers.Get(t.Worker), first[0])
@@ -188,7 +188,7 @@ func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
 	if x == nil || !x.IsLoop() || x.Admitted == 0 || max(now, w.state.Clock)-x.Active < notableWait {
 		return ""
 	}
-	r := w.rivalsFor(token)
+	r := w.blockersFor(token)
 	tasks := slices.DeleteFunc(w.state.nextTasksOf(x), token.Hides)
 	cause := cmp.Or(r.describeHolders(x, tasks), r.describeLines(x), r.describeQueued(tasks))
 	if cause == "" {
@@ -198,7 +198,7 @@ func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
 }
 
 // describeHolders describes a worker that has a task of a loop, but is silent or runs only other work.
-func (r *rivals) describeHolders(x *loops.Step, tasks []*record.Task) string {
+func (r *blockers) describeHolders(x *loops.Step, tasks []*record.Task) string {
 	isOwn := func(t *record.Task) bool { return r.state.steps.Of(t) == x }
 	for _, t := range tasks {
 		if t.State == record.Running && r.isSilent(t) {
@@ -212,7 +212,7 @@ func (r *rivals) describeHolders(x *loops.Step, tasks []*record.Task) string {
 }
 
 // describeLines describes a namespace of the group in which a task of the loop stands behind other work.
-func (r *rivals) describeLines(x *loops.Step) string {
+func (r *blockers) describeLines(x *loops.Step) string {
 	isOwn := func(t *record.Task) bool { return r.state.steps.Of(t) == x }
 	for _, name := range x.Group {
 		first := r.state.Head(name)
@@ -229,7 +229,7 @@ func (r *rivals) describeLines(x *loops.Step) string {
 
 // describeQueued describes why a loop has no task on any worker. The status reports stuck tasks by
 // their queue, and a rate is a wait that the user has asked for.
-func (r *rivals) describeQueued(tasks []*record.Task) string {
+func (r *blockers) describeQueued(tasks []*record.Task) string {
 	if slices.ContainsFunc(tasks, func(t *record.Task) bool { return t.State == record.Running }) {
 		return ""
 	}
@@ -247,7 +247,7 @@ func (r *rivals) describeQueued(tasks []*record.Task) string {
 
 // describeServers names a busy worker for which a queued task waits. A token with patterns does not
 // see the workers of other tasks.
-func (r *rivals) describeServers(t *record.Task) string {
+func (r *blockers) describeServers(t *record.Task) string {
 	servers := r.state.placement.Servers(&t.Placing)
 	for _, server := range servers {
 		w := server.Owner.(*record.Worker)
@@ -265,12 +265,12 @@ func (r *rivals) describeServers(t *record.Task) string {
 	return r.describer.WaitsFor(&t.Placing)
 }
 
-func (r *rivals) describeBusy(w *record.Worker, running *record.Task) string {
+func (r *blockers) describeBusy(w *record.Worker, running *record.Task) string {
 	return "worker " + w.ID + ", which runs " + r.nameOf(running)
 }
 
 // inTheWayOnWorker returns the tasks that run on the worker of an assigned task, if these leave no room for it.
-func (r *rivals) inTheWayOnWorker(t *record.Task) []*record.Task {
+func (r *blockers) inTheWayOnWorker(t *record.Task) []*record.Task {
 	if t.State != record.Running || !r.beginsSeries(t) || r.isSilent(t) {
 		return nil
 	}
@@ -282,15 +282,15 @@ func (r *rivals) inTheWayOnWorker(t *record.Task) []*record.Task {
 }
 
 // isSilent reports whether the farm waits for the silent worker of an assigned task.
-func (r *rivals) isSilent(t *record.Task) bool { return r.state.WaitsFor(t) != "" }
+func (r *blockers) isSilent(t *record.Task) bool { return r.state.WaitsFor(t) != "" }
 
 // beginsSeries reports whether an assigned task needs a slot. The others follow it in that slot.
-func (r *rivals) beginsSeries(t *record.Task) bool {
+func (r *blockers) beginsSeries(t *record.Task) bool {
 	return t.Predecessor() == nil && (t.Home() == "" || r.state.Head(t.Home()) == t)
 }
 
 // occupantsOf returns the assigned tasks that have a slot and their resources, the oldest first.
-func (r *rivals) occupantsOf(at workerSlots) []*record.Task {
+func (r *blockers) occupantsOf(at workerSlots) []*record.Task {
 	if running, known := r.occupants[at]; known {
 		return running
 	}
@@ -316,7 +316,7 @@ func (r *rivals) occupantsOf(at workerSlots) []*record.Task {
 // result is a clause for the end of its reason, such as "; it is behind job night, which has a higher
 // priority". It is "" if the task gets its turn anyway, or if it only waits for earlier single tasks,
 // which is the ordinary case.
-func (r *rivals) describeAhead(t *record.Task) string {
+func (r *blockers) describeAhead(t *record.Task) string {
 	if !t.Placing.IsCandidate() || r.Of(t).Code != waiting.Busy {
 		return ""
 	}
@@ -348,7 +348,7 @@ func (r *rivals) describeAhead(t *record.Task) string {
 // describeKept is like describeAhead, but names a loop that keeps the slots which a task could use. It
 // names a loop with a higher priority even while these slots are busy, because the task would not get
 // them afterwards either. It names another loop only if the worker has a free slot.
-func (r *rivals) describeKept(t *record.Task) string {
+func (r *blockers) describeKept(t *record.Task) string {
 	if !r.state.placement.KeepsSlots() || !t.Placing.Pool().IsOrdinary() {
 		return ""
 	}
@@ -372,7 +372,7 @@ func (r *rivals) describeKept(t *record.Task) string {
 }
 
 // nameOf names the job, loop or task to which a live task belongs, or only its kind if the reader may not see it.
-func (r *rivals) nameOf(t *record.Task) string {
+func (r *blockers) nameOf(t *record.Task) string {
 	j, x := r.state.jobs.Open[t.Job], r.state.steps.Of(t)
 	kind, id, isVisible := "task", t.ID, !r.token.Hides(t)
 	switch {

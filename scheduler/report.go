@@ -207,7 +207,7 @@ func (s *State) returnAttempts(c *record.Return) record.Result {
 	for _, a := range c.Attempts {
 		switch t := s.tasks.AttemptOn(w, a); {
 		case t == nil:
-		case s.hasRival(t):
+		case s.hasCompetitor(t):
 			s.endOneOfTwo(s.tasks.ByID[t.ID], a.Number, record.Revoked, "")
 		default:
 			s.revokeFollowers(t)

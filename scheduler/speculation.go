@@ -420,15 +420,16 @@ func (s *State) revokeLoser(t *record.Task, c *record.Complete) {
 	s.revokeSecond(t, fmt.Sprintf("returned: it ran on worker %s, and attempt %d ended first", loser.Worker, t.Attempt))
 }
 
-// hasRival reports whether an attempt of a worker is one of two.
-func (s *State) hasRival(a *record.Task) bool {
+// hasCompetitor reports whether an attempt of a worker is one of two.
+func (s *State) hasCompetitor(a *record.Task) bool {
 	return s.secondAttempts > 0 && s.tasks.ByID[a.ID].SecondAttempt() != nil
 }
 
-// loseRivals ends those attempts of a lost or silent worker that are one of two, unless it keeps them.
-func (s *State) loseRivals(w *record.Worker, kept map[*record.Task]bool, cause string) {
+// loseCompetitors ends those attempts of a lost or silent worker that are one of two, unless it
+// keeps them.
+func (s *State) loseCompetitors(w *record.Worker, kept map[*record.Task]bool, cause string) {
 	for _, a := range w.AssignedTasks() {
-		if s.hasRival(a) && !kept[a] {
+		if s.hasCompetitor(a) && !kept[a] {
 			t := s.tasks.ByID[a.ID]
 			t.Race().Mishaps++
 			s.endOneOfTwo(t, a.Attempt, record.Revoked, "returned: worker "+w.ID+" was lost while another attempt ran: "+cause)

@@ -75,7 +75,7 @@ func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bo
 	w.FastPathMembers = nil
 	s.health.Forget(w)
 	s.workers.SetUnseen(w, nil)
-	s.loseRivals(w, nil, cause)
+	s.loseCompetitors(w, nil, cause)
 	tasks := w.AssignedTasks()
 	s.blame(w, w.Begun(tasks, began, guess), func(*record.Task) bool { return false }, cause)
 	for _, n := range s.namespaces.LostWith(w, tasks, s.Level) {

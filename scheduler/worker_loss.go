@@ -55,7 +55,7 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 		return s.workerLost(&c.WorkerLost)
 	}
 	s.workers.Changed(w)
-	s.loseRivals(w, kept, c.Cause)
+	s.loseCompetitors(w, kept, c.Cause)
 	tasks := w.AssignedTasks()
 	spared := func(t *record.Task) bool { return kept[s.namespaces.FirstInSlot(t)] }
 	s.blame(w, w.Begun(tasks, c.Began, c.Guess), spared, c.Cause)
@@ -245,7 +245,7 @@ func (s *State) resume(t *record.Task, w *record.Worker, lost *record.Resumable)
 // that had started or, if there are none, all of them. A task that has lost as many workers as makes
 // a suspect, and is none only because of its higher loss limit, is blamed instead of the suspects.
 func blamed(begun []*record.Task, level uint64) []*record.Task {
-	var suspects, rivals []*record.Task
+	var suspects, competitors []*record.Task
 	enough := uint32(record.SuspectLosses)
 	for _, t := range begun {
 		if t.Suspect(level) {
@@ -258,11 +258,11 @@ func blamed(begun []*record.Task, level uint64) []*record.Task {
 	}
 	for _, t := range begun {
 		if !t.Suspect(level) && t.Losses >= enough {
-			rivals = append(rivals, t)
+			competitors = append(competitors, t)
 		}
 	}
-	if len(rivals) > 0 {
-		return rivals
+	if len(competitors) > 0 {
+		return competitors
 	}
 	return suspects
 }

@@ -221,8 +221,8 @@ func onlyAdds(d namespace.Delta, items namespace.Items) bool {
 // unusedNames returns the conditions under which no other item has one of the names in a delta.
 func unusedNames(d namespace.Delta) (absent []record.Item) {
 	for _, key := range slices.Sorted(maps.Keys(d.Put)) {
-		for _, rival := range namespace.KeysOfName(key) {
-			absent = append(absent, record.Item{Key: rival})
+		for _, blocker := range namespace.KeysOfName(key) {
+			absent = append(absent, record.Item{Key: blocker})
 		}
 	}
 	return absent

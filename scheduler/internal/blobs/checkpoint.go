@@ -28,7 +28,7 @@ const (
 	CheckpointDataPrefix = "d/"
 )
 
-// contestedCheckpointVersion is the format of the record of a checkpoint with a rival.
+// contestedCheckpointVersion is the format of the record of a checkpoint with a competitor.
 const contestedCheckpointVersion = 86
 
 // Checkpoint describes a stored checkpoint.
@@ -41,8 +41,8 @@ type Checkpoint struct {
 	Basis    chunk.Hash
 	Files    *chunk.Manifest // can be nil
 
-	Rival LastSave // of the attempt that ran beside that command; zero if there was none
-	Lead  uint64   // number of saves that the rival needs to catch up
+	Competitor LastSave // of the attempt that ran beside that command; zero if there was none
+	Lead       uint64   // number of saves that the competitor needs to catch up
 }
 
 // LastSave is the newest accepted SaveCheckpoint of an attempt for one input.
@@ -58,15 +58,15 @@ func (x *Checkpoint) LastSaveOf(attempt uint32) (last LastSave, known bool) {
 	case x == nil:
 	case x.Attempt == attempt:
 		return x.LastSave, true
-	case x.Rival.Attempt == attempt:
-		return x.Rival, x.Rival.PaidUntil != 0
+	case x.Competitor.Attempt == attempt:
+		return x.Competitor, x.Competitor.PaidUntil != 0
 	}
 	return LastSave{Attempt: attempt}, false
 }
 
 // LeadOver returns the number of saves by which the checkpoint, which can be nil, is ahead of an attempt.
 func (x *Checkpoint) LeadOver(attempt uint32) uint64 {
-	if x == nil || x.Rival.Attempt != attempt {
+	if x == nil || x.Competitor.Attempt != attempt {
 		return 0
 	}
 	return x.Lead
@@ -126,7 +126,7 @@ func (l *CheckpointList) Put(x *Checkpoint, data []byte) {
 // Describe writes the record that describes a checkpoint.
 func (l *CheckpointList) Describe(x *Checkpoint) {
 	version := byte(record.RecordVersion)
-	if x.Rival.Attempt != 0 {
+	if x.Competitor.Attempt != 0 {
 		version = contestedCheckpointVersion
 	}
 	b := wire.AppendUint(wire.AppendString([]byte{version}, x.Task), uint64(x.Input))
@@ -134,8 +134,8 @@ func (l *CheckpointList) Describe(x *Checkpoint) {
 	b = wire.AppendUint(wire.AppendInt(wire.AppendInt(b, x.Saved), x.PaidUntil), x.Size)
 	b = append(b, x.Basis[:]...)
 	if version == contestedCheckpointVersion {
-		b = wire.AppendUint(wire.AppendUint(b, uint64(x.Rival.Attempt)), x.Rival.Number)
-		b = wire.AppendUint(wire.AppendInt(b, x.Rival.PaidUntil), x.Lead)
+		b = wire.AppendUint(wire.AppendUint(b, uint64(x.Competitor.Attempt)), x.Competitor.Number)
+		b = wire.AppendUint(wire.AppendInt(b, x.Competitor.PaidUntil), x.Lead)
 	}
 	if x.Files != nil {
 		b = x.Files.AppendTo(b)
@@ -153,7 +153,7 @@ func (l *CheckpointList) Load(b []byte) error {
 	x.Attempt, x.Number, x.Saved, x.PaidUntil, x.Size = uint32(r.Uint()), r.Uint(), r.Int(), r.Int(), r.Uint()
 	copy(x.Basis[:], r.Fixed(chunk.HashBytes))
 	if version == contestedCheckpointVersion {
-		x.Rival, x.Lead = LastSave{uint32(r.Uint()), r.Uint(), r.Int()}, r.Uint()
+		x.Competitor, x.Lead = LastSave{uint32(r.Uint()), r.Uint(), r.Int()}, r.Uint()
 	}
 	if len(r.Rest()) > 0 {
 		x.Files = new(chunk.ReadManifest(r))

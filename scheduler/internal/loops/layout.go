@@ -30,17 +30,17 @@ type site struct {
 
 // Division is the state of one review.
 type Division struct {
-	loop    *Step
-	level   uint64
-	each    resources.Amounts
-	sites   []*site // by the ID of their worker
-	rivals  []placement.Rival
-	limit   int          // of the concurrency of the loop's parts, or 0
-	strayed bool         // a member of the open store interval is on no site
-	runs    bool         // a connected worker can be running a task of the loop
-	cutOff  bool         // a silent worker has a working copy of the loop
-	crowded bool         // the loops with its priority outnumber their slots
-	silent  []Allocation // the present allocations on the silent workers with working copies
+	loop        *Step
+	level       uint64
+	each        resources.Amounts
+	sites       []*site // by the ID of their worker
+	competitors []placement.Competitor
+	limit       int          // of the concurrency of the loop's parts, or 0
+	strayed     bool         // a member of the open store interval is on no site
+	runs        bool         // a connected worker can be running a task of the loop
+	cutOff      bool         // a silent worker has a working copy of the loop
+	crowded     bool         // the loops with its priority outnumber their slots
+	silent      []Allocation // the present allocations on the silent workers with working copies
 }
 
 // probeOf returns a task that asks for the same workers as the first part of a loop.
@@ -180,19 +180,19 @@ func (f *SlotReservations) divide(d *Division, at record.Moment) {
 	x, wanted := d.loop, d.wanted()
 	share := 0
 	if d.limit == 0 { // the tasks under one limit start in their order
-		d.findRivals(f.Placement, wanted)
+		d.findCompetitors(f.Placement, wanted)
 		fair, slots := d.fairShare()
 		share, d.crowded = min(wanted, fair), d.isCrowded(slots)
 	}
 	d.fill(share, wanted)
 	f.set(x, d.slotReservation(at))
-	for _, r := range d.rivals {
+	for _, r := range d.competitors {
 		if d.makeRoomFor(r.First) {
 			d.fill(share, wanted)
 			f.set(x, d.slotReservation(at))
 		}
 	}
-	x.SlotReservation.mustLeave = d.mustLeave() || (d.limit != 0 && f.anchorsHinderRival(x))
+	x.SlotReservation.mustLeave = d.mustLeave() || (d.limit != 0 && f.anchorsHinderCompetitor(x))
 	if d.gainsFromLayout() {
 		x.SlotReservation.spreadAt = x.StoreInterval.Began + f.spreadDelay(x)
 	}
@@ -225,12 +225,12 @@ func (d *Division) mostTurns(slots func(*site) int) (most int) {
 
 func (s *site) suits(t *placement.Task) bool { return s.on.Place.Suits(t) }
 
-// findRivals lists the waiting tasks of other work that could run on a site.
-func (d *Division) findRivals(p *placement.Placement, most int) {
-	for _, r := range p.Rivals(d.loop.Task.Priority, most) {
+// findCompetitors lists the waiting tasks of other work that could run on a site.
+func (d *Division) findCompetitors(p *placement.Placement, most int) {
+	for _, r := range p.Competitors(d.loop.Task.Priority, most) {
 		isOwn := r.First.Owner.(*record.Task).Tenant() == d.loop.AsTenant()
 		if !isOwn && slices.ContainsFunc(d.sites, func(s *site) bool { return s.suits(r.First) }) {
-			d.rivals = append(d.rivals, r)
+			d.competitors = append(d.competitors, r)
 		}
 	}
 }
@@ -245,7 +245,7 @@ func (d *Division) fairShare() (share, all int) {
 	x := d.loop
 	parties := map[party]bool{{loop: x.AsTenant()}: true}
 	each := resources.Amounts{CPUs: d.each.CPUs, Memory: d.each.Memory} // a GPU that nobody else wants is not divided
-	for _, r := range d.rivals {
+	for _, r := range d.competitors {
 		t := r.First.Owner.(*record.Task)
 		switch {
 		case t.Priority > x.Task.Priority:
@@ -278,7 +278,7 @@ func (d *Division) isCrowded(slots int) bool {
 	}
 	priority := d.loop.Task.Priority
 	parties := map[placement.Loop]bool{d.loop.AsTenant(): true} // 0 stands for all tasks outside loops
-	for _, r := range d.rivals {
+	for _, r := range d.competitors {
 		if t := r.First.Owner.(*record.Task); t.Priority == priority {
 			parties[t.Tenant()] = true
 		}
@@ -370,7 +370,7 @@ func (d *Division) findUsable() {
 	for _, s := range d.sites {
 		s.Usable = min(s.Slots, s.ceiling, max(s.Free, min(s.Share, s.Vacant)))
 	}
-	for _, r := range d.rivals {
+	for _, r := range d.competitors {
 		t, left := r.First.Owner.(*record.Task), r.Count
 		outranks := t.Priority > d.loop.Task.Priority
 		for _, s := range slices.Backward(d.sites) {
@@ -386,7 +386,7 @@ func (d *Division) findUsable() {
 		}
 	}
 	if d.level >= since.FirmAnchors {
-		d.vacateForRivals()
+		d.vacateForCompetitors()
 	}
 }
 

@@ -269,7 +269,7 @@ func (f *SlotReservations) ReviewDue(at record.Moment) {
 // EachDeadline calls next with the log times at which a review could let another task start.
 func (f *SlotReservations) EachDeadline(next func(int64)) {
 	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Allocations) > 0 && len(f.Tasks.ByID) > x.Live }
-	if !slices.ContainsFunc(f.Steps.Loops, keepsFromOthers) || !f.Placement.HasRivals() {
+	if !slices.ContainsFunc(f.Steps.Loops, keepsFromOthers) || !f.Placement.HasCompetitors() {
 		return
 	}
 	for _, x := range f.Steps.Loops {
@@ -414,16 +414,17 @@ func (f *SlotReservations) awaitsResumption(x *Step) bool {
 // must leave, so it leaves for any waiting task that has at least its priority.
 func (f *SlotReservations) keepOnlyAnchors(x *Step, at record.Moment) {
 	f.set(x, slotReservation{reviewed: at.Now})
-	x.SlotReservation.mustLeave = f.anchorsHinderRival(x)
+	x.SlotReservation.mustLeave = f.anchorsHinderCompetitor(x)
 }
 
-// anchorsHinderRival reports whether an anchor of a loop keeps a task with at least its priority waiting.
-func (f *SlotReservations) anchorsHinderRival(x *Step) bool {
+// anchorsHinderCompetitor reports whether an anchor of a loop keeps a task with at least its
+// priority waiting.
+func (f *SlotReservations) anchorsHinderCompetitor(x *Step) bool {
 	if !x.HoldsAnchors(f.Counters.Level) {
 		return false
 	}
 	keep := placement.Keep{Priority: x.SlotReservation.Priority, Each: x.SlotReservation.each}
-	for _, r := range f.Placement.Rivals(x.Task.Priority, 1) {
+	for _, r := range f.Placement.Competitors(x.Task.Priority, 1) {
 		t := r.First.Owner.(*record.Task)
 		hinders := func(s Allocation) bool {
 			w := f.Workers.Get(s.Worker)
@@ -439,11 +440,12 @@ func (f *SlotReservations) anchorsHinderRival(x *Step) bool {
 	return false
 }
 
-// vacateForRivals gives up whole sites for the tasks that an anchor would hinder, although the site has
-// slots to spare. These are urgent tasks that need much of a worker, and tasks that must run alone.
-func (d *Division) vacateForRivals() {
+// vacateForCompetitors gives up whole sites for the tasks that an anchor would hinder, although the
+// site has slots to spare. These are urgent tasks that need much of a worker, and tasks that must
+// run alone.
+func (d *Division) vacateForCompetitors() {
 	keep := placement.Keep{Priority: d.loop.Task.Priority, Each: d.each}
-	for _, r := range d.rivals {
+	for _, r := range d.competitors {
 		t, left := r.First.Owner.(*record.Task), r.Count
 		for _, s := range slices.Backward(d.sites) {
 			if left == 0 || !s.suits(r.First) {

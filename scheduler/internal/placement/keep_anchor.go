@@ -250,7 +250,7 @@ func (w *Worker) leavesAnchors(t *Task, own tenant) bool {
 func (w *Worker) isWantedByOthers(t *Task, selects func(*subqueue) bool) bool {
 	own := t.bucket.subqueue
 	member, _ := w.crowd(t.priority)
-	isRival := func(sub *subqueue) bool {
+	isCompetitor := func(sub *subqueue) bool {
 		if sub == own || len(sub.ready) == 0 || !sub.pool().IsOrdinary() {
 			return false
 		}
@@ -260,7 +260,7 @@ func (w *Worker) isWantedByOthers(t *Task, selects func(*subqueue) bool) bool {
 		competes := !isLimited && !isPeer && first.priority >= t.priority
 		return competes && selects(sub) && w.Suits(first) && w.couldTake(first, 0)
 	}
-	return slices.ContainsFunc(w.in.needsList, func(set *needsSet) bool { return slices.ContainsFunc(set.subqueues, isRival) })
+	return slices.ContainsFunc(w.in.needsList, func(set *needsSet) bool { return slices.ContainsFunc(set.subqueues, isCompetitor) })
 }
 
 func (s shares) hasOwnerOf(other shares) bool {

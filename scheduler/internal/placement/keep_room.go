@@ -171,23 +171,24 @@ func (t *Task) IsShutOut(loop Loop) bool {
 // IsExcludedBy reports whether tasks with these rules avoid the worker while they have another one.
 func (w *Worker) IsExcludedBy(rules []Avoid) bool { return w.excludedBy(rules) }
 
-// Rival stands for the candidates of one subqueue, which lack only an ordinary slot or resources.
-type Rival struct {
+// Competitor stands for the candidates of one subqueue, which lack only an ordinary slot or
+// resources.
+type Competitor struct {
 	First *Task
 	Count int
 }
 
-// Rivals returns the candidates with at least the given priority, the best ones first. It counts at
-// most the given number of candidates for each rival.
-func (p *Placement) Rivals(priority int32, most int) (list []Rival) {
+// Competitors returns the candidates with at least the given priority, the best ones first. It
+// counts at most the given number of candidates for each competitor.
+func (p *Placement) Competitors(priority int32, most int) (list []Competitor) {
 	for _, set := range p.needsList {
 		for _, sub := range set.subqueues {
 			if sub.wantsSlot() && sub.best().Task.priority >= priority {
-				list = append(list, Rival{sub.best().Task, sub.countFrom(priority, most)})
+				list = append(list, Competitor{sub.best().Task, sub.countFrom(priority, most)})
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b Rival) int {
+	slices.SortFunc(list, func(a, b Competitor) int {
 		if (candidate{a.First}).Before(candidate{b.First}) {
 			return -1
 		}
@@ -215,10 +216,11 @@ func (sub *subqueue) countFrom(priority int32, most int) (count int) {
 	return count
 }
 
-// HasRivals reports whether a candidate has a worker, and lacks only an ordinary slot or resources.
-func (p *Placement) HasRivals() bool {
-	isRival := func(sub *subqueue) bool { return sub.wantsSlot() && sub.best().Task.Served() }
-	return slices.ContainsFunc(p.needsList, func(set *needsSet) bool { return slices.ContainsFunc(set.subqueues, isRival) })
+// HasCompetitors reports whether a candidate has a worker, and lacks only an ordinary slot or
+// resources.
+func (p *Placement) HasCompetitors() bool {
+	isCompetitor := func(sub *subqueue) bool { return sub.wantsSlot() && sub.best().Task.Served() }
+	return slices.ContainsFunc(p.needsList, func(set *needsSet) bool { return slices.ContainsFunc(set.subqueues, isCompetitor) })
 }
 
 // wantsSlot reports whether the limits let a candidate of the subqueue start in an ordinary slot.

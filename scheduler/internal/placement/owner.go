@@ -42,8 +42,8 @@ type owner struct {
 	next      *Task // the result of nextOf; valid only during nextOfOwners
 }
 
-// hasRivalOwner reports whether a task has an owner, and at least two owners take turns.
-func (p *Placement) hasRivalOwner(t *Task) bool {
+// hasCompetitorOwner reports whether a task has an owner, and at least two owners take turns.
+func (p *Placement) hasCompetitorOwner(t *Task) bool {
 	return t.shares().ofOwner != nil && len(p.owners) > 1 && p.ofJobsAndLoops > 0
 }
 
@@ -70,7 +70,7 @@ func (p *Placement) nextOfOwners(first *Task, fair bool) *Task {
 func (p *Placement) nextSingle(priority int32, fair bool) *Task {
 	mayStart := func(sub *subqueue) bool { return p.isOpen(sub) && !sub.waitsForOwnJob() }
 	t := p.nextOf(&p.singles, priority, fair, mayStart)
-	if t == nil || !p.hasRivalSide(t) {
+	if t == nil || !p.hasCompetitorSide(t) {
 		return t
 	}
 	// A side can pass its turn to the first task of a key, which may wait for a job.
@@ -152,14 +152,14 @@ func (r *requirement) sharesCounted(other *requirement) bool {
 	return slices.ContainsFunc(r.Names(), func(name string) bool { return other.Counted[name] > 0 })
 }
 
-// owesOwner reports whether a rival has the next turn, so that no further single task with the shares s
-// may start first. The rival must be a job or loop of another owner, whose share has no more running
-// attempts than s.
-func (s shares) owesOwner(rival shares) bool {
-	if s.role != Single || rival.role == Single || rival.ofOwner == nil {
+// owesOwner reports whether a competitor has the next turn, so that no further single task with the
+// shares s may start first. The competitor must be a job or loop of another owner, whose share has
+// no more running attempts than s.
+func (s shares) owesOwner(competitor shares) bool {
+	if s.role != Single || competitor.role == Single || competitor.ofOwner == nil {
 		return false
 	}
-	return rival.ofOwner.owner != s.ofOwner.owner && rival.ofOwner.running <= s.ofOwner.running
+	return competitor.ofOwner.owner != s.ofOwner.owner && competitor.ofOwner.running <= s.ofOwner.running
 }
 
 // nextOf returns the candidate with a priority that would be next if an owner were alone, or nil.

@@ -112,10 +112,10 @@ func (p *Placement) Next(fair bool) *Task {
 	if t == nil || !p.TakesTurns(t) || !p.isOpen(t.bucket.subqueue) {
 		return t
 	}
-	if p.hasRivalSide(t) {
+	if p.hasCompetitorSide(t) {
 		t = p.nextOfSides(t, fair, p.isOpen)
 	}
-	if p.hasRivalOwner(t) {
+	if p.hasCompetitorOwner(t) {
 		t = p.nextOfOwners(t, fair)
 	}
 	return t

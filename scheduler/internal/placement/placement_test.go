@@ -235,7 +235,7 @@ func TestSingleTasksInSequenceNeedNoMemory(t *testing.T) {
 	}
 }
 
-func TestFormerOwnersAreFewAndNoRivals(t *testing.T) {
+func TestFormerOwnersAreFewAndNoCompetitors(t *testing.T) {
 	p := New(newMemoryStore())
 	addWorker(p, "w", Capacity{Slots: 1})
 	for i := range 2 * maxSpareBuckets {
@@ -245,8 +245,8 @@ func TestFormerOwnersAreFewAndNoRivals(t *testing.T) {
 		t.Errorf("%d owners remain", len(p.owners))
 	}
 	ofJob := addTask(p, 1, Demand{Turns: Turns{OfOwner: Share{Owner: "bob"}}})
-	hasRival := p.TakesTurns(ofJob)
-	if hasRival || len(p.shares) != 1 {
-		t.Errorf("a job alone takes turns: %t, among %d shares", hasRival, len(p.shares))
+	hasCompetitor := p.TakesTurns(ofJob)
+	if hasCompetitor || len(p.shares) != 1 {
+		t.Errorf("a job alone takes turns: %t, among %d shares", hasCompetitor, len(p.shares))
 	}
 }

@@ -89,7 +89,7 @@ func (p *Placement) joinShares(sub *subqueue) {
 		p.singles.subqueues = append(p.singles.subqueues, sub)
 	case sub.share.ofOwner != nil:
 		p.ofJobsAndLoops++
-		p.limitSpareBuckets(0) // their owners would count as rivals
+		p.limitSpareBuckets(0) // their owners would count as competitors
 	}
 }
 
@@ -164,16 +164,18 @@ func (s shares) countRunning(by int) {
 }
 
 // TakesTurns reports whether a task that has joined competes with other owners or sides.
-func (p *Placement) TakesTurns(t *Task) bool { return p.hasRivalOwner(t) || p.hasRivalSide(t) }
+func (p *Placement) TakesTurns(t *Task) bool {
+	return p.hasCompetitorOwner(t) || p.hasCompetitorSide(t)
+}
 
 // releaseShares counts the end of an attempt. served is as in Release.
 func (p *Placement) releaseShares(t *Task, served uint64) {
 	s := t.shares()
 	s.countRunning(-1)
-	if served > 0 && p.hasRivalOwner(t) {
+	if served > 0 && p.hasCompetitorOwner(t) {
 		p.setServed(s.ofOwner, served)
 	}
-	if served > 0 && p.hasRivalSide(t) {
+	if served > 0 && p.hasCompetitorSide(t) {
 		p.setServed(s.ofSide, served)
 	}
 }
@@ -186,13 +188,14 @@ func (p *Placement) setServed(s *share, served uint64) {
 	}
 }
 
-// turnBefore reports whether a candidate with the share s has its turn before a rival with its own share.
-func (s *share) turnBefore(t *Task, ofRival *share, rival *Task) bool {
-	if s.running != ofRival.running {
-		return s.running < ofRival.running
+// turnBefore reports whether a candidate with the share s has its turn before a competitor with its
+// own share.
+func (s *share) turnBefore(t *Task, ofCompetitor *share, competitor *Task) bool {
+	if s.running != ofCompetitor.running {
+		return s.running < ofCompetitor.running
 	}
-	if x, y := max(s.Served, t.place.Order), max(ofRival.Served, rival.place.Order); x != y {
+	if x, y := max(s.Served, t.place.Order), max(ofCompetitor.Served, competitor.place.Order); x != y {
 		return x < y
 	}
-	return t.place.Before(rival.place)
+	return t.place.Before(competitor.place)
 }

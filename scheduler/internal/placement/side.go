@@ -51,8 +51,8 @@ func (sub *subqueue) side() Side {
 	return sub.share.ofSide.Side
 }
 
-// hasRivalSide reports whether a task has a side, and another side has candidates.
-func (p *Placement) hasRivalSide(t *Task) bool {
+// hasCompetitorSide reports whether a task has a side, and another side has candidates.
+func (p *Placement) hasCompetitorSide(t *Task) bool {
 	own := t.Side()
 	if own == 0 {
 		return false
@@ -126,11 +126,11 @@ func (p *Placement) firstWithoutKey(s Side, priority int32, isOpen func(*subqueu
 }
 
 // owesSide reports whether another side has its turn before a further task of this side.
-func (s shares) owesSide(rival shares) bool {
-	if s.ofSide == nil || rival.ofSide == nil {
+func (s shares) owesSide(competitor shares) bool {
+	if s.ofSide == nil || competitor.ofSide == nil {
 		return false
 	}
-	return rival.ofSide.Side != s.ofSide.Side && rival.ofSide.running <= s.ofSide.running
+	return competitor.ofSide.Side != s.ofSide.Side && competitor.ofSide.running <= s.ofSide.running
 }
 
 // OwesSlot reports whether another side or owner has the next turn in the slot of a booked task. No
