@@ -19,8 +19,9 @@ import (
 //   - A token repeats the client call for a schedule whose token has ended, or whose token it replaces.
 //   - A token retries a task whose token was revoked.
 //
-// A token can have millions of tasks, so the hand-over of a token changes no task and no job. These keep the ID of the
-// revoked token, and handOvers leads from that ID to the heir, whose rights they have from then on.
+// A token can have millions of tasks, so the hand-over of a token changes no task and no job. These
+// keep the ID of the revoked token, and handOvers leads from that ID to the successor, whose rights
+// they have from then on.
 
 // MaxPredecessors limits the tokens whose work one token has inherited. At the limit, a hand-over forgets the oldest
 // ones that have no unfinished work.
@@ -31,20 +32,20 @@ func (s *State) handOverToken(c *record.HandOverToken) record.Result {
 		return r
 	}
 	tokens := &s.access.Tokens
-	heir := tokens.ByID[c.To]
-	if r := s.couldSubmitWorkOf(heir, c.From); r.Code != record.OK {
+	successor := tokens.ByID[c.To]
+	if r := s.couldSubmitWorkOf(successor, c.From); r.Code != record.OK {
 		return r
 	}
 	busy := s.requesters(forPredecessors)
-	predecessors := trimPredecessors(slices.Concat(heir.Predecessors, tokens.HandOvers.Predecessors[c.From], []string{c.From}), busy)
+	predecessors := trimPredecessors(slices.Concat(successor.Predecessors, tokens.HandOvers.Predecessors[c.From], []string{c.From}), busy)
 	if len(predecessors) > MaxPredecessors {
 		return record.Refuse(record.Limit, "token %s would have unfinished work of more than %d earlier tokens, which is the limit: use another token", c.To, MaxPredecessors)
 	}
 	if tokens.ByID[c.From] != nil {
 		s.access.RemoveToken(&record.RemoveToken{ID: c.From}, s.moment())
 	}
-	tokens.Inherit(*heir, c.From, predecessors)
-	tokens.ForgetRevokedHeirs(busy)
+	tokens.Inherit(*successor, c.From, predecessors)
+	tokens.ForgetRevokedSuccessors(busy)
 	for _, x := range s.Schedules() {
 		if x.By == c.From {
 			s.giveSchedule(x, c.To)
@@ -55,12 +56,12 @@ func (s *State) handOverToken(c *record.HandOverToken) record.Result {
 }
 
 // couldSubmitWorkOf checks that a token has the rights for the lasting work of the token from.
-func (s *State) couldSubmitWorkOf(heir *record.Token, from string) record.Result {
-	for w := range s.lasting(forHeir) {
+func (s *State) couldSubmitWorkOf(successor *record.Token, from string) record.Result {
+	for w := range s.lasting(forSuccessor) {
 		if s.access.Tokens.OwnerOf(w.By) != from {
 			continue
 		}
-		if r := s.couldContinue(heir, &w); r.Code != record.OK {
+		if r := s.couldContinue(successor, &w); r.Code != record.OK {
 			r = record.Refuse(record.Conflict, "the new token could not submit %s %s: %s", record.LastingNouns[w.Kind], w.Name, r.Detail)
 			r.Detail += w.HowToStop()
 			return r
@@ -70,20 +71,20 @@ func (s *State) couldSubmitWorkOf(heir *record.Token, from string) record.Result
 }
 
 // couldContinue checks that a token has the rights for all that some work will run.
-func (s *State) couldContinue(heir *record.Token, w *loops.LastingWork) record.Result {
+func (s *State) couldContinue(successor *record.Token, w *loops.LastingWork) record.Result {
 	switch t := w.Task; {
 	case t != nil:
-		return record.FirstRefusal(heir.CouldOwn(t), s.couldSubmit(heir, t.Kind, t.Namespace, t.Options))
+		return record.FirstRefusal(successor.CouldOwn(t), s.couldSubmit(successor, t.Kind, t.Namespace, t.Options))
 	case w.Deployment != nil:
-		return s.permits(heir, &record.Deploy{Deployment: *w.Deployment})
+		return s.permits(successor, &record.Deploy{Deployment: *w.Deployment})
 	case w.Job != nil:
-		return record.FirstRefusal(heir.May(record.MayRun), heir.CoversFold(w.Job.Fold))
+		return record.FirstRefusal(successor.May(record.MayRun), successor.CoversFold(w.Job.Fold))
 	case w.Step != nil && !w.Step.NeedsItsToken():
 		return record.Result{Code: record.OK}
 	}
-	r := heir.May(record.MayRun)
+	r := successor.May(record.MayRun)
 	for _, namespace := range w.Namespaces {
-		r = record.FirstRefusal(r, s.couldSubmit(heir, record.Run, namespace, w.Next.Options))
+		r = record.FirstRefusal(r, s.couldSubmit(successor, record.Run, namespace, w.Next.Options))
 	}
 	return r
 }
@@ -210,8 +211,8 @@ type lastingCheck uint8
 
 const (
 	forCallers       lastingCheck = iota // findCaller: who needs a deployed method?
-	forHeir                              // couldSubmitWorkOf: what must the heir of a token be able to run?
-	forPredecessors                      // handOverToken: which revoked tokens must still lead to their heir?
+	forSuccessor                         // couldSubmitWorkOf: what must the successor of a token be able to run?
+	forPredecessors                      // handOverToken: which revoked tokens must still lead to their successor?
 	forExpiredTokens                     // outdatedTokens: which expired tokens must stay?
 	forNodeKeys                          // keepRightsOfNodes: which keys of nodes must a restore keep as tokens?
 	forChunkUsers                        // ChunkUsers: who suffers from a lost chunk?
@@ -234,7 +235,7 @@ var lastingChecks = [lastingCheckCount][record.LastingKinds]uint64{
 		record.LastingJob:        exempt, // the tasks of a job call no methods
 		record.LastingTask:       exempt, // findCaller gets the calls, which a switch needs anyway
 	},
-	forHeir: {
+	forSuccessor: {
 		record.LastingLoop:       since.LastingTokens,
 		record.LastingStep:       exempt, // its parts are tasks, and a resumption checks each task
 		record.LastingDeployment: record.FirstLevel,
@@ -248,7 +249,7 @@ var lastingChecks = [lastingCheckCount][record.LastingKinds]uint64{
 		record.LastingStep:       exempt, // its token has live tasks, or the step only waits for its client
 		record.LastingDeployment: record.FirstLevel,
 		record.LastingVersion:    exempt, // a rollback has the token of its own client
-		record.LastingSchedule:   exempt, // a hand-over writes the heir into each schedule
+		record.LastingSchedule:   exempt, // a hand-over writes the successor into each schedule
 		record.LastingJob:        record.FirstLevel,
 		record.LastingTask:       record.FirstLevel,
 	},

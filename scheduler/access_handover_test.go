@@ -44,22 +44,22 @@ func childIn(id, namespace string) *record.Submit {
 func TestHandOverKeepsAllWork(t *testing.T) {
 	for _, removedBefore := range []bool{false, true} {
 		s := newHandOverState(t)
-		old, heir := s.runner("old", 0, "a"), s.runner("heir", 0, "a")
+		old, successor := s.runner("old", 0, "a"), s.runner("heir", 0, "a")
 		for _, c := range []record.Command{&record.Submit{ID: "waiting", Kind: record.Run}, &record.Submit{ID: "delayed", Kind: record.Run, Delay: 10 * record.Second},
 			&record.Submit{ID: "cancelled", Kind: record.Run}, &record.Cancel{ID: "cancelled"}, &record.OpenJob{ID: "job"}, &record.Submit{ID: "job.0", Job: "job", Kind: record.Run}, scheduleIn("a")} {
 			s.want(record.OK, old, c)
 		}
-		s.want(record.Denied, heir, &record.Retry{ID: "cancelled"})
-		s.want(record.Denied, heir, &record.Submit{ID: "job.1", Job: "job", Kind: record.Run})
+		s.want(record.Denied, successor, &record.Retry{ID: "cancelled"})
+		s.want(record.Denied, successor, &record.Submit{ID: "job.1", Job: "job", Kind: record.Run})
 		if removedBefore {
 			s.want(record.OK, s.admin, &record.RemoveToken{ID: old})
 		}
-		s.want(record.OK, s.admin, &record.HandOverToken{From: old, To: heir})
-		s.want(record.Duplicate, s.admin, &record.HandOverToken{From: old, To: heir})
+		s.want(record.OK, s.admin, &record.HandOverToken{From: old, To: successor})
+		s.want(record.Duplicate, s.admin, &record.HandOverToken{From: old, To: successor})
 		s.want(record.Denied, old, &record.Submit{ID: "late", Kind: record.Run})
-		s.want(record.OK, heir, &record.Retry{ID: "cancelled"})
-		s.want(record.OK, heir, &record.Submit{ID: "job.1", Job: "job", Kind: record.Run})
-		s.want(record.OK, heir, &record.ChangeSchedule{Name: "nightly", Change: record.RunNow, ID: "1"})
+		s.want(record.OK, successor, &record.Retry{ID: "cancelled"})
+		s.want(record.OK, successor, &record.Submit{ID: "job.1", Job: "job", Kind: record.Run})
+		s.want(record.OK, successor, &record.ChangeSchedule{Name: "nightly", Change: record.RunNow, ID: "1"})
 		s.state.Advance(s.state.Clock + 10*record.Second)
 		s.startWorker()
 		for _, id := range []string{"waiting", "delayed", "cancelled", "job.0", "job.1", record.RunID("nightly", "1")} {
@@ -113,14 +113,14 @@ func TestHandOverGivesNoRights(t *testing.T) {
 func TestHandOverWaitsForItsLevel(t *testing.T) {
 	s := newSecuredState(t)
 	s.want(record.OK, "", &record.RaiseLevel{Level: since.InheritedWork - 1})
-	old, heir := s.runner("old", 0, "a"), s.runner("heir", 0, "a")
+	old, successor := s.runner("old", 0, "a"), s.runner("heir", 0, "a")
 	for _, c := range []record.Command{scheduleIn("a"), &record.Submit{ID: "t", Kind: record.Run, Namespace: "a"}, &record.Cancel{ID: "t"}} {
 		s.want(record.OK, old, c)
 	}
-	s.want(record.Invalid, s.admin, &record.HandOverToken{From: old, To: heir})
+	s.want(record.Invalid, s.admin, &record.HandOverToken{From: old, To: successor})
 	s.want(record.OK, s.admin, &record.RemoveToken{ID: old})
-	s.want(record.Duplicate, heir, scheduleIn("a"))
-	s.want(record.Denied, heir, &record.Retry{ID: "t"})
+	s.want(record.Duplicate, successor, scheduleIn("a"))
+	s.want(record.Denied, successor, &record.Retry{ID: "t"})
 	s.want(record.OK, s.admin, &record.Retry{ID: "t"})
 	if by := s.state.Task("t").By; by != old {
 		t.Errorf("the task belongs to %s", by)
@@ -223,31 +223,31 @@ func TestHandOversFollowAModel(t *testing.T) {
 
 func TestPredecessorsAreBounded(t *testing.T) {
 	s := newHandOverState(t)
-	busy, heir := s.runner("busy", 0, "a"), s.runner("heir", 0, "a")
+	busy, successor := s.runner("busy", 0, "a"), s.runner("heir", 0, "a")
 	s.want(record.OK, busy, &record.Submit{ID: "t", Kind: record.Run})
 	want := []string{busy}
-	s.want(record.OK, s.admin, &record.HandOverToken{From: busy, To: heir})
+	s.want(record.OK, s.admin, &record.HandOverToken{From: busy, To: successor})
 	for i := range MaxPredecessors + 1 {
 		want = append(want, fmt.Sprint("gone", i))
-		s.state.Step(&record.HandOverToken{From: want[len(want)-1], To: heir})
+		s.state.Step(&record.HandOverToken{From: want[len(want)-1], To: successor})
 	}
-	if got := mustLoad(s.state.settled()).Token(heir).Predecessors; !slices.Equal(got, slices.Delete(want, 1, 3)) {
+	if got := mustLoad(s.state.settled()).Token(successor).Predecessors; !slices.Equal(got, slices.Delete(want, 1, 3)) {
 		t.Errorf("the heir has %d predecessors, first %q", len(got), got[:3])
 	}
 	s.want(record.OK, s.admin, &record.Cancel{ID: "t"})
-	s.want(record.OK, s.admin, &record.RemoveToken{ID: heir})
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: successor})
 	s.want(record.OK, s.admin, &record.HandOverToken{From: "other", To: s.admin})
-	if s.state.settled().Get(access.HeirPrefix+heir) != nil {
+	if s.state.settled().Get(access.SuccessorPrefix+successor) != nil {
 		t.Error("a revoked heir without work has kept its record")
 	}
 }
 
 // An expired token stays for as long as a task needs its rights, also an inherited task.
-func TestExpiredHeirKeepsItsWork(t *testing.T) {
+func TestExpiredSuccessorKeepsItsWork(t *testing.T) {
 	s := newHandOverState(t)
-	old, heir := s.runner("old", 0, "a"), s.runner("heir", 10*record.Second, "a")
+	old, successor := s.runner("old", 0, "a"), s.runner("heir", 10*record.Second, "a")
 	s.want(record.OK, old, &record.Submit{ID: "t", Kind: record.Run})
-	s.want(record.OK, s.admin, &record.HandOverToken{From: old, To: heir})
+	s.want(record.OK, s.admin, &record.HandOverToken{From: old, To: successor})
 	s.state.Advance(s.state.Clock + 2*record.ExpiredTokenRetention)
 	s.runner("any", 0, "b") // removes outdated tokens
 	s.startWorker()

@@ -209,11 +209,11 @@ func TestHandOverOfTheDeployingToken(t *testing.T) {
 	for _, unfit := range []string{narrow, s.runner("caller", 0, "*"), s.deployer("gpu", 0, "gpu")} {
 		s.want(record.Conflict, s.admin, &record.HandOverToken{From: s.ci, To: unfit})
 	}
-	heir, last := s.deployer("heir", 0, "*"), s.deployer("last", 0, "*")
-	s.want(record.OK, s.admin, &record.HandOverToken{From: s.ci, To: heir})
-	s.want(record.OK, s.admin, &record.RemoveToken{ID: heir})
-	s.want(record.OK, s.admin, &record.HandOverToken{From: s.runner("a", 0, "a"), To: s.runner("b", 0, "a")}) // it forgets the revoked heirs without work
-	s.want(record.OK, s.admin, &record.HandOverToken{From: heir, To: last})
+	successor, last := s.deployer("heir", 0, "*"), s.deployer("last", 0, "*")
+	s.want(record.OK, s.admin, &record.HandOverToken{From: s.ci, To: successor})
+	s.want(record.OK, s.admin, &record.RemoveToken{ID: successor})
+	s.want(record.OK, s.admin, &record.HandOverToken{From: s.runner("a", 0, "a"), To: s.runner("b", 0, "a")}) // it forgets the revoked successors without work
+	s.want(record.OK, s.admin, &record.HandOverToken{From: successor, To: last})
 	s.wantMessageToLog()
 }
 

@@ -196,7 +196,7 @@ func TestHandOverChecksLoops(t *testing.T) {
 	s.wantLoop(record.Running, 2)
 }
 
-func TestHeirOfALoopNeedsTheAllowance(t *testing.T) {
+func TestSuccessorOfALoopNeedsTheAllowance(t *testing.T) {
 	s := newLoopInBank(t, "v0", "log")
 	s.want(record.OK, "", &record.RaiseLevel{Level: since.LastingTokens})
 	s.want(record.OK, s.ci, &record.RemoveDeployment{Pattern: "acct-*"})

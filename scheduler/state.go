@@ -144,7 +144,7 @@ func Load(rec record.Records) (*State, error) {
 	}
 	each(pauseKey, s.pause.load)
 	each(active.MemoryKey, s.memory.Load)
-	each(access.HeirPrefix, s.access.Tokens.HandOvers.Load)
+	each(access.SuccessorPrefix, s.access.Tokens.HandOvers.Load)
 	each("T/", s.access.Tokens.Load)
 	s.access.Tokens.FindNextExpiry(s.Clock)
 	each("Q/", s.queues.LoadQueue)

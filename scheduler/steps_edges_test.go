@@ -65,7 +65,7 @@ func TestLoopLendsNothingToASubtaskWithoutANamespace(t *testing.T) {
 	}
 }
 
-func TestResumptionIgnoresTheHeirOfASuccessfulPartsID(t *testing.T) {
+func TestResumptionIgnoresTheSuccessorOfASuccessfulPartsID(t *testing.T) {
 	s := newStepScene(t)
 	s.do(&record.OpenStep{ID: "a", Group: trio[:2]})
 	s.part("a", 0)

@@ -71,10 +71,10 @@ type Control struct {
 }
 
 func NewAccessControl(rec record.Records) Control {
-	heirs := handOvers{rec: rec, Predecessors: map[string][]string{}, heirs: map[string]string{}}
+	successors := handOvers{rec: rec, Predecessors: map[string][]string{}, successors: map[string]string{}}
 	return Control{
 		rec:      rec,
-		Tokens:   TokenList{rec: rec, ByID: map[string]*record.Token{}, ByKey: map[record.Fingerprint]*record.Token{}, HandOvers: heirs},
+		Tokens:   TokenList{rec: rec, ByID: map[string]*record.Token{}, ByKey: map[record.Fingerprint]*record.Token{}, HandOvers: successors},
 		AuditLog: auditLog{rec: rec},
 	}
 }

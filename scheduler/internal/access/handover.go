@@ -10,14 +10,15 @@ import (
 	"farm/scheduler/since"
 )
 
-const HeirPrefix = "TH/"
+const SuccessorPrefix = "TH/"
 
-// handOvers knows the heirs of revoked tokens. It writes each change to the record TH/<heir>. That record outlasts
-// the heir, so that a later hand-over of the revoked heir includes the work that it had inherited.
+// handOvers knows the successors of revoked tokens. It writes each change to the record
+// TH/<successor>. That record outlasts the successor, so that a later hand-over of the revoked
+// successor includes the work that it had inherited.
 type handOvers struct {
 	rec          record.Records
-	Predecessors map[string][]string // by heir, the oldest first; a list never changes
-	heirs        map[string]string   // by predecessor
+	Predecessors map[string][]string // by successor, the oldest first; a list never changes
+	successors   map[string]string   // by predecessor
 }
 
 func (h *handOvers) Load(b []byte) error {
@@ -29,32 +30,32 @@ func (h *handOvers) Load(b []byte) error {
 	return r.Done()
 }
 
-func (h *handOvers) index(heir string, predecessors []string) {
-	h.Predecessors[heir] = predecessors
+func (h *handOvers) index(successor string, predecessors []string) {
+	h.Predecessors[successor] = predecessors
 	for _, id := range predecessors {
-		h.heirs[id] = heir
+		h.successors[id] = successor
 	}
 }
 
-func (h *handOvers) put(heir string, predecessors []string) {
-	h.remove(heir)
-	h.index(heir, predecessors)
-	h.rec.Put(HeirPrefix+heir, record.AppendStrings(wire.AppendString([]byte{record.RecordVersion}, heir), predecessors))
+func (h *handOvers) put(successor string, predecessors []string) {
+	h.remove(successor)
+	h.index(successor, predecessors)
+	h.rec.Put(SuccessorPrefix+successor, record.AppendStrings(wire.AppendString([]byte{record.RecordVersion}, successor), predecessors))
 }
 
-func (h *handOvers) remove(heir string) {
-	for _, id := range h.Predecessors[heir] {
-		delete(h.heirs, id)
+func (h *handOvers) remove(successor string) {
+	for _, id := range h.Predecessors[successor] {
+		delete(h.successors, id)
 	}
-	delete(h.Predecessors, heir)
-	h.rec.Delete(HeirPrefix + heir)
+	delete(h.Predecessors, successor)
+	h.rec.Delete(SuccessorPrefix + successor)
 }
 
-// where returns the heirs for which keep returns true, sorted.
-func (h *handOvers) where(keep func(heir string) bool) (out []string) {
-	for heir := range h.Predecessors { // sorted below
-		if keep(heir) {
-			out = append(out, heir)
+// where returns the successors for which keep returns true, sorted.
+func (h *handOvers) where(keep func(successor string) bool) (out []string) {
+	for successor := range h.Predecessors { // sorted below
+		if keep(successor) {
+			out = append(out, successor)
 		}
 	}
 	slices.Sort(out)
@@ -63,21 +64,21 @@ func (h *handOvers) where(keep func(heir string) bool) (out []string) {
 
 // OwnerOf returns the ID of the token that owns the work which the token by has requested.
 func (l *TokenList) OwnerOf(by string) string {
-	if heir, ok := l.HandOvers.heirs[by]; ok {
-		return heir
+	if successor, ok := l.HandOvers.successors[by]; ok {
+		return successor
 	}
 	return by
 }
 
 // HandOverAllowed checks the two tokens of a hand-over.
 func (a *Control) HandOverAllowed(c *record.HandOverToken, at record.Moment) record.Result {
-	heir, owner := a.Tokens.ByID[c.To], a.Tokens.OwnerOf(c.From)
+	successor, owner := a.Tokens.ByID[c.To], a.Tokens.OwnerOf(c.From)
 	switch {
 	case at.Level < since.InheritedWork:
 		return record.Refuse(record.Invalid, "handing over a token needs feature level %d: upgrade all nodes", since.InheritedWork)
 	case !record.ValidName(c.From): // includes the keys of nodes, whose IDs can return
 		return record.Refuse(record.Invalid, "%.200q is not the ID of a token", c.From)
-	case heir == nil:
+	case successor == nil:
 		return record.Refuse(record.NotFound, "there is no token %.200s", c.To)
 	case c.From == c.To:
 		return record.Refuse(record.Invalid, "token %s cannot be handed over to itself", c.To)
@@ -87,30 +88,30 @@ func (a *Control) HandOverAllowed(c *record.HandOverToken, at record.Moment) rec
 		return record.Refuse(record.Conflict, "the work of token %s belongs to token %s: hand over that token", c.From, owner)
 	case c.From == a.Actor:
 		return record.Refuse(record.Conflict, "token %s cannot revoke itself: use another token with the role admin", c.From)
-	case heir.Expired(at.Now):
+	case successor.Expired(at.Now):
 		return record.Refuse(record.Conflict, "token %s has expired", c.To)
-	case heir.May(record.MayRun|record.MayCall).Code != record.OK:
-		return record.Refuse(record.Conflict, `token %s has the role %s, which cannot own work: use the role run or admin, or "farm token remove"`, c.To, heir.Role)
+	case successor.May(record.MayRun|record.MayCall).Code != record.OK:
+		return record.Refuse(record.Conflict, `token %s has the role %s, which cannot own work: use the role run or admin, or "farm token remove"`, c.To, successor.Role)
 	}
 	return record.Result{Code: record.OK}
 }
 
 // Inherit replaces a token by a copy with other predecessors, which include those of the token from.
-func (l *TokenList) Inherit(heir record.Token, from string, predecessors []string) {
+func (l *TokenList) Inherit(successor record.Token, from string, predecessors []string) {
 	l.HandOvers.remove(from)
-	l.HandOvers.put(heir.ID, predecessors)
-	l.index(&heir)
+	l.HandOvers.put(successor.ID, predecessors)
+	l.index(&successor)
 }
 
-// ForgetRevokedHeirs removes the records of revoked heirs that have no unfinished work of a predecessor, so that their
-// number stays bounded.
-func (l *TokenList) ForgetRevokedHeirs(busy map[string]bool) {
+// ForgetRevokedSuccessors removes the records of revoked successors that have no unfinished work of
+// a predecessor, so that their number stays bounded.
+func (l *TokenList) ForgetRevokedSuccessors(busy map[string]bool) {
 	isBusy := func(id string) bool { return busy[id] }
-	unneeded := func(heir string) bool {
-		return l.ByID[heir] == nil && !slices.ContainsFunc(l.HandOvers.Predecessors[heir], isBusy)
+	unneeded := func(successor string) bool {
+		return l.ByID[successor] == nil && !slices.ContainsFunc(l.HandOvers.Predecessors[successor], isBusy)
 	}
-	for _, heir := range l.HandOvers.where(unneeded) {
-		l.HandOvers.remove(heir)
+	for _, successor := range l.HandOvers.where(unneeded) {
+		l.HandOvers.remove(successor)
 	}
 }
 
@@ -124,7 +125,7 @@ func (a *Control) TakesOverSchedule(x *record.Schedule, at record.Moment) bool {
 	return r.Code != record.OK || actor.Replaces(owner)
 }
 
-// Orphaned reports whether the token of a task was revoked, and has no heir.
+// Orphaned reports whether the token of a task was revoked, and has no successor.
 func (a *Control) Orphaned(t *record.Task, at record.Moment) bool {
 	if at.Level < since.InheritedWork || t.By == "" {
 		return false

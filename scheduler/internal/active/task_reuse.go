@@ -353,8 +353,8 @@ func (l TaskTable) RecordPassedKey(t *record.Task, children []*record.Submit, at
 	if at.Level < since.RecordedPasses || own == nil {
 		return
 	}
-	heir := WithUniqueKey(children, own.Key)
-	if heir == nil || !StartsInPeriod(t, heir, at) {
+	successor := WithUniqueKey(children, own.Key)
+	if successor == nil || !StartsInPeriod(t, successor, at) {
 		return
 	}
 	if parent := l.Find(t.Parent); parent != nil {
@@ -362,7 +362,7 @@ func (l TaskTable) RecordPassedKey(t *record.Task, children []*record.Submit, at
 			return
 		}
 	}
-	t.AddCause(fmt.Sprintf("passed: the unique key runs again within its period, with other code or input; to prevent that, do not submit subtask %s", heir.ID))
+	t.AddCause(fmt.Sprintf("passed: the unique key runs again within its period, with other code or input; to prevent that, do not submit subtask %s", successor.ID))
 }
 
 // WithUniqueKey returns the first submission with a unique key, or nil.
