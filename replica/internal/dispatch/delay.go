@@ -52,10 +52,10 @@ func (d *Dispatcher) checkLeases(c *leaseClock) (out []record.Command) {
 			return
 		}
 		if c.delay > 0 {
-			d.roster.AddSuspension(c.delay)
+			d.sessionTable.AddSuspension(c.delay)
 		}
 		c.delay, c.wait = 0, leaderstream.Pace(len(s.Workers()))
-		out = d.roster.Review(s, now, d.store.Clock.LogTime())
+		out = d.sessionTable.Review(s, now, d.store.Clock.LogTime())
 	})
 	return out
 }
@@ -75,7 +75,7 @@ func (d *Dispatcher) arrive(worker string) (answered func()) {
 	return func() { time.AfterFunc(Grace, func() { count(-1) }) }
 }
 
-// delays implements leases.Roster.Delays. The caller must hold mu.
+// delays implements leases.SessionTable.Delays. The caller must hold mu.
 func (d *Dispatcher) delays(worker string, link leases.Link) bool {
 	if x, ok := link.(*session); ok {
 		return x.handling.Load() || x.sender.HasQueued()

@@ -62,7 +62,7 @@ type Dispatcher struct {
 	loggedRevisions   map[uint64]bool // revisions of unreadable schedules that were logged; mu guards it
 
 	mu           sync.Mutex
-	roster       *leases.Roster
+	sessionTable *leases.SessionTable
 	pace         checkpointPace
 	leadingSince time.Time      // start of this leadership
 	arriving     map[string]int // number of Hellos of each worker, see arrive
@@ -79,17 +79,17 @@ type Tracer interface {
 // New returns the dispatcher of a node. tracer can be nil, and a heartbeat of 0 means the default.
 func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
 	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, logtypes.DefaultHeartbeat),
-		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime}), arriving: map[string]int{}}
+		sessionTable: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime}), arriving: map[string]int{}}
 	d.senders = map[string]*store.Sender{}
 	d.Reads = reads.New(st)
 	st.ReadInputs = d.Reads.Inputs
-	d.roster.Delays = d.delays
-	d.roster.WatchNodes(d.nodeSilent)
-	d.roster.NodeEnded = newNodeProbe(st, life).ended
+	d.sessionTable.Delays = d.delays
+	d.sessionTable.WatchNodes(d.nodeSilent)
+	d.sessionTable.NodeEnded = newNodeProbe(st, life).ended
 	if tracer != nil {
-		d.roster.TraceOf = tracer.RunSpan
+		d.sessionTable.TraceOf = tracer.RunSpan
 	}
-	d.roster.Pinned = st.FSM.Pinned
+	d.sessionTable.Pinned = st.FSM.Pinned
 	return d
 }
 
@@ -136,7 +136,7 @@ func (d *Dispatcher) LateWork() (refused, withdrawn uint64) {
 func (d *Dispatcher) SendEffects(s *scheduler.State, effects []record.Effect) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.roster.SendEffects(s, effects)
+	d.sessionTable.SendEffects(s, effects)
 }
 
 // SetLeading tells the dispatcher whether this node leads.
@@ -149,8 +149,8 @@ func (d *Dispatcher) SetLeading(leader bool) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.leadingSince = time.Now()
-		d.roster.Lead(leader, d.leadingSince)
-		d.roster.Inherit(s)
+		d.sessionTable.Lead(leader, d.leadingSince)
+		d.sessionTable.Inherit(s)
 		d.store.SetLeading(leader)
 	})
 }
@@ -208,7 +208,7 @@ func (d *Dispatcher) nodeSilent(node string) bool {
 func (d *Dispatcher) Attached() map[string]leases.Connection {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.roster.Connections()
+	return d.sessionTable.Connections()
 }
 
 // WorkerView describes a worker and its connection.
@@ -226,5 +226,5 @@ func WorkerView(s *scheduler.State, w *record.Worker, a leases.Connection) *api.
 	return v
 }
 
-// DefaultSpace returns leases.Roster.DefaultSpace.
-func (d *Dispatcher) DefaultSpace() *atomic.Uint64 { return &d.roster.DefaultSpace }
+// DefaultSpace returns leases.SessionTable.DefaultSpace.
+func (d *Dispatcher) DefaultSpace() *atomic.Uint64 { return &d.sessionTable.DefaultSpace }

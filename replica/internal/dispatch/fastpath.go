@@ -20,28 +20,28 @@ const (
 	handOverEcho = time.Second
 )
 
-// receivePieces passes the answers of the fast path in a message to the roster.
+// receivePieces passes the answers of the fast path in a message to the session table.
 func (x *session) receivePieces(pieces []*api.WavePiece, now time.Time) error {
 	if len(pieces) == 0 {
 		return nil
 	}
-	commands, err := x.d.roster.ReceivePieces(x.Session, pieces, now, &x.d.mu)
-	x.d.proposeForRoster(commands)
+	commands, err := x.d.sessionTable.ReceivePieces(x.Session, pieces, now, &x.d.mu)
+	x.d.proposeForSessionTable(commands)
 	return err
 }
 
-// proposeForRoster proposes commands of the roster, and gives it their outcomes.
-func (d *Dispatcher) proposeForRoster(commands []record.Command) {
+// proposeForSessionTable proposes commands of the session table, and gives it their outcomes.
+func (d *Dispatcher) proposeForSessionTable(commands []record.Command) {
 	for _, command := range commands {
 		d.store.Propose(command, func(_ record.Result, err error) {
 			var next []record.Command
 			d.mu.Lock()
-			d.roster.Reviewed(command, err)
+			d.sessionTable.Reviewed(command, err)
 			if _, isOfFastPath := command.(*record.AdvanceFastPath); isOfFastPath && err == nil {
-				next = d.roster.FastPathCommands()
+				next = d.sessionTable.FastPathCommands()
 			}
 			d.mu.Unlock()
-			d.proposeForRoster(next)
+			d.proposeForSessionTable(next)
 		})
 	}
 }
@@ -62,11 +62,11 @@ func (d *Dispatcher) addHandOvers(count int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.handOvers += count
-	d.roster.HoldFastPaths(d.handOvers > 0)
+	d.sessionTable.HoldFastPaths(d.handOvers > 0)
 }
 
 func (d *Dispatcher) runsFastPaths() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.roster.RunsFastPaths()
+	return d.sessionTable.RunsFastPaths()
 }

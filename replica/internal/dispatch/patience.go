@@ -29,7 +29,7 @@ func (d *Dispatcher) reviewWorkers(c *leaseClock) {
 			d.log.Info("waiting for a silent worker", "worker", c.Worker, "incarnation", c.Incarnation, "attempts", len(c.Awaited))
 		}
 	}
-	d.proposeForRoster(commands)
+	d.proposeForSessionTable(commands)
 }
 
 // reportHangUp tells a session if its stream has ended because the worker's machine closed the connection. A tunnel

@@ -314,7 +314,7 @@ func (x *session) handleRefusal(c *record.Complete, r record.Result, err error) 
 func (d *Dispatcher) endPreviousSession(h *api.Hello) *record.WorkerLost {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.roster.EndPreviousSession(h)
+	return d.sessionTable.EndPreviousSession(h)
 }
 
 // openSession creates the worker's session, and queues the instructions that the worker has missed.
@@ -326,7 +326,7 @@ func (d *Dispatcher) openSession(h *api.Hello, token string, cancel context.Canc
 	d.store.FSM.View(func(s *scheduler.State) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if x.Session, err = d.roster.Open(s, h, x, time.Now()); err == nil {
+		if x.Session, err = d.sessionTable.Open(s, h, x, time.Now()); err == nil {
 			d.withdrawn.Add(uint64(x.RevokedAtStart()))
 			x.reader = d.Reads.Connect(h, x.Push)
 			d.senders[h.Worker] = x.sender

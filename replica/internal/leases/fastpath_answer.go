@@ -19,15 +19,15 @@ type arrivingAnswer struct {
 	joiner    superstep.Joiner
 	isPartial bool // further pieces follow
 	isSkipped bool // the leader does not want them
-	reserved  int  // its part of the account; only this field needs the lock of the Roster
+	reserved  int  // its part of the account; only this field needs the lock of the SessionTable
 }
 
 // ReceivePieces handles the pieces of answers in a message of a worker. It returns commands like Review. After an
 // error, the caller must end the stream.
 //
-// Copying and decoding can take long. So the caller must not hold the lock that guards the Roster, and passes it
-// instead. Only one goroutine for each session may call ReceivePieces.
-func (r *Roster) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]record.Command, error) {
+// Copying and decoding can take long. So the caller must not hold the lock that guards the
+// SessionTable, and passes it instead. Only one goroutine for each session may call ReceivePieces.
+func (r *SessionTable) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]record.Command, error) {
 	var out []record.Command
 	for _, piece := range pieces {
 		if piece.GetRest() > maxAnswer {

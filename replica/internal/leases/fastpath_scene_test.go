@@ -228,7 +228,7 @@ func (s *fastPathScene) wantNoMemory() {
 	}
 }
 
-// changeLeader lets the same Roster begin anew, as another node would.
+// changeLeader lets the same SessionTable begin anew, as another node would.
 func (s *fastPathScene) changeLeader() {
 	s.commands = nil
 	s.r.Lead(true, s.now)

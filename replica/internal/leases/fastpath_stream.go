@@ -8,9 +8,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// batchLink is a Link that encodes batches itself, so that large ones do not hold up the Roster.
-// Later instructions may pass a batch that runs a superstep, but not the end of a fast-path run.
-// Nobody changes a batch.
+// batchLink is a Link that encodes batches itself, so that large ones do not hold up the
+// SessionTable. Later instructions may pass a batch that runs a superstep, but not the end of a
+// fast-path run. Nobody changes a batch.
 type batchLink interface{ PushBatch(*superstep.Batch) }
 
 func (x *Session) sendBatch(b *superstep.Batch) {

@@ -21,7 +21,7 @@ import (
 // fastPathTable has the fast-path runs of one leadership.
 type fastPathTable struct {
 	fastPathAccount
-	sessions map[string]*Session // shared with the Roster
+	sessions map[string]*Session // shared with the SessionTable
 	byNumber map[uint64]*fastPath
 	isHeld   bool
 
@@ -132,14 +132,14 @@ func (t *fastPathTable) advance() (out []record.Command) {
 
 // FastPathCommands is the part of Review that can follow the success of a fast-path run's command
 // at once. It lets a fast-path run with much output go on without waiting for the next review.
-func (r *Roster) FastPathCommands() []record.Command { return r.fastPaths.advance() }
+func (r *SessionTable) FastPathCommands() []record.Command { return r.fastPaths.advance() }
 
 // HoldFastPaths ends each fast-path run after its present superstep, and lets no new fast-path run
 // begin. A call with false ends the hold, and so does a change of the leadership.
-func (r *Roster) HoldFastPaths(hold bool) { r.fastPaths.isHeld = hold }
+func (r *SessionTable) HoldFastPaths(hold bool) { r.fastPaths.isHeld = hold }
 
 // RunsFastPaths reports whether the end of this leadership would lose the rounds of a fast-path
 // run.
-func (r *Roster) RunsFastPaths() bool {
+func (r *SessionTable) RunsFastPaths() bool {
 	return slices.ContainsFunc(r.fastPaths.all(), func(p *fastPath) bool { return p.isRunning() || p.stage == ending })
 }

@@ -16,7 +16,7 @@ import (
 const formerCopyTime = 10 * time.Second
 
 // recordHolder records that a worker has got a task of a namespace, so that all other copies are former ones.
-func (r *Roster) recordHolder(holder *Session, n *record.Namespace) {
+func (r *SessionTable) recordHolder(holder *Session, n *record.Namespace) {
 	if n == nil {
 		return
 	}

@@ -4,13 +4,12 @@
 // attempts may be the cause of that, and for which ones the farm still waits. It also runs the
 // supersteps of the fast path (fastpath.go). It is not meant for users.
 //
-// The package is a step machine like the scheduler. It receives the time, the state, effects
-// and messages, and returns instructions and commands. It starts no goroutine, reads no clock
-// and opens no connection, so the simulator can run it. It stores nothing on
-// disk: a new leader starts with an empty Roster, and rebuilds the facts from the state and
-// from the workers that connect.
+// The package is a step machine like the scheduler. It receives the time, the state, effects and
+// messages, and returns instructions and commands. It starts no goroutine, reads no clock and opens
+// no connection, so the simulator can run it. It stores nothing on disk: a new leader starts with
+// an empty SessionTable, and rebuilds the facts from the state and from the workers that connect.
 //
-// A Roster and its sessions are not safe for concurrent use. Nobody may change an Instruction
+// A SessionTable and its sessions are not safe for concurrent use. Nobody may change an Instruction
 // after it was passed to Link.Push.
 package leases
 
@@ -53,7 +52,7 @@ type Times struct {
 }
 
 // Link sends instructions to a worker. Its methods must not block, and must not call the
-// Roster.
+// SessionTable.
 type Link interface {
 	Push(i *api.Instruction) // queues an instruction behind the earlier ones
 	End(why error)           // ends the stream
@@ -62,8 +61,8 @@ type Link interface {
 // TraceFunc returns the traceparent that a handler gets for the current attempt of a task.
 type TraceFunc func(*scheduler.State, *record.Task) string
 
-// Roster holds the workers as the leader knows them. Use New.
-type Roster struct {
+// SessionTable holds the workers as the leader knows them. Use New.
+type SessionTable struct {
 	TraceOf TraceFunc  // set it before the first session; can be nil
 	Pinned  PinnedFunc // likewise
 	// NodeEnded reports whether the process of a node is known to have ended. It must not block, and can be nil.
@@ -86,10 +85,10 @@ type Roster struct {
 	sessions     map[string]*Session
 }
 
-// New returns the Roster of a node that does not lead yet.
-func New(t Times) *Roster {
+// New returns the SessionTable of a node that does not lead yet.
+func New(t Times) *SessionTable {
 	sessions := map[string]*Session{}
-	r := &Roster{times: t, sessions: sessions, fastPaths: newFastPathTable(sessions, time.Time{})}
+	r := &SessionTable{times: t, sessions: sessions, fastPaths: newFastPathTable(sessions, time.Time{})}
 	r.DefaultSpace.Store(record.MaxDefaultFileBytes) // until the disks are known
 	return r
 }
@@ -97,11 +96,11 @@ func New(t Times) *Roster {
 // WatchNodes sets a function that reports whether a node has not answered this one for
 // Times.Dead. The workers of such nodes are lost earlier. A busy worker whose node answers
 // keeps its whole lease.
-func (r *Roster) WatchNodes(silent func(node string) bool) { r.nodeSilent = silent }
+func (r *SessionTable) WatchNodes(silent func(node string) bool) { r.nodeSilent = silent }
 
 // AddSuspension records that this machine was suspended for the time d. That time does not count
 // as silence of the workers.
-func (r *Roster) AddSuspension(d time.Duration) {
+func (r *SessionTable) AddSuspension(d time.Duration) {
 	r.leadingSince = r.leadingSince.Add(d)
 	if d > r.times.Lease {
 		r.patience.awakeAt = r.patience.now + r.pace.firstTime
@@ -116,7 +115,7 @@ func (r *Roster) AddSuspension(d time.Duration) {
 
 // Lead starts or ends a leadership. It ends all sessions. Each worker in the state then has the
 // time of a lease to connect again.
-func (r *Roster) Lead(leads bool, now time.Time) {
+func (r *SessionTable) Lead(leads bool, now time.Time) {
 	for _, id := range slices.Sorted(maps.Keys(r.sessions)) {
 		r.sessions[id].link.End(ErrNotLeader)
 	}
@@ -127,7 +126,7 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 }
 
 // SendEffects sends workers the instructions that follow from the effects of a log entry.
-func (r *Roster) SendEffects(s *scheduler.State, effects []record.Effect) {
+func (r *SessionTable) SendEffects(s *scheduler.State, effects []record.Effect) {
 	hasNewFastPath := false
 	for i := range effects {
 		e := &effects[i]
@@ -186,7 +185,7 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []record.Effect) {
 // LostWorkers returns commands that report workers with an expired lease as lost. The caller must
 // propose them and pass the outcome of each to HandleOutcome. Until then, LostWorkers does not return the
 // command of a connected worker again.
-func (r *Roster) LostWorkers(s *scheduler.State, now time.Time) []*record.WorkerLost {
+func (r *SessionTable) LostWorkers(s *scheduler.State, now time.Time) []*record.WorkerLost {
 	var out []*record.WorkerLost
 	r.adjustPace(s, now)
 	for _, w := range s.Workers() {
@@ -222,7 +221,7 @@ func (r *Roster) LostWorkers(s *scheduler.State, now time.Time) []*record.Worker
 
 // HandleOutcome receives the outcome of a command from LostWorkers. If err is nil, it ends the worker's
 // session. Otherwise LostWorkers will return the command again.
-func (r *Roster) HandleOutcome(c *record.WorkerLost, err error) {
+func (r *SessionTable) HandleOutcome(c *record.WorkerLost, err error) {
 	x := r.sessions[c.Worker]
 	if x == nil || x.incarnation != c.Incarnation {
 		return
@@ -238,7 +237,7 @@ func (r *Roster) HandleOutcome(c *record.WorkerLost, err error) {
 // EndPreviousSession ends the previous session of a worker that connects. If an older incarnation had that
 // session, EndPreviousSession returns the command that reports the incarnation as lost. The caller must
 // propose it before the new incarnation. Otherwise EndPreviousSession returns nil.
-func (r *Roster) EndPreviousSession(h *api.Hello) *record.WorkerLost {
+func (r *SessionTable) EndPreviousSession(h *api.Hello) *record.WorkerLost {
 	r.patience.greet(incarnation{h.Worker, h.Incarnation})
 	x := r.sessions[h.Worker]
 	if x == nil {
@@ -256,7 +255,7 @@ func (r *Roster) EndPreviousSession(h *api.Hello) *record.WorkerLost {
 // Open creates the session of a worker that is in the state, and sends the instructions that
 // the worker has missed. Between the reading of s and the next call of SendEffects, no log entry may be
 // applied. The error is ErrNotLeader, ErrReplaced or ErrGivenUp.
-func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time) (*Session, error) {
+func (r *SessionTable) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time) (*Session, error) {
 	w := s.Worker(h.Worker)
 	switch {
 	case !r.leading:
@@ -295,7 +294,7 @@ type Connection struct {
 }
 
 // Connections returns the workers that have a session, by ID.
-func (r *Roster) Connections() map[string]Connection {
+func (r *SessionTable) Connections() map[string]Connection {
 	out := map[string]Connection{}
 	for id, x := range r.sessions {
 		out[id] = Connection{Up: x.brokenSince.IsZero(), Isolation: x.isolation, Link: x.link,
@@ -334,9 +333,9 @@ type Session struct {
 
 	drainTimeout int64 // see record.Worker.DrainTimeout
 
-	defaultSpace *atomic.Uint64 // Roster.DefaultSpace
+	defaultSpace *atomic.Uint64 // SessionTable.DefaultSpace
 
-	fastPaths *fastPathTable // shared with the Roster
+	fastPaths *fastPathTable // shared with the SessionTable
 	arriving  arrivingAnswer
 
 	formerCopies map[string]time.Time // when other workers got the large namespaces among versions

@@ -55,11 +55,11 @@ func (l *link) Push(i *api.Instruction) {
 	}
 }
 
-// leader combines a Roster with a state.
+// leader combines a SessionTable with a state.
 type leader struct {
 	t   *testing.T
 	s   *scheduler.State
-	r   *Roster
+	r   *SessionTable
 	now time.Time
 }
 

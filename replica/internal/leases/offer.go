@@ -53,7 +53,7 @@ func (v *review) stateOffer(w *record.Worker, x *Session) {
 }
 
 // offerReviewed receives the outcome of a WorkerOffers. The next review compares the offers again.
-func (r *Roster) offerReviewed(c *record.WorkerOffers) {
+func (r *SessionTable) offerReviewed(c *record.WorkerOffers) {
 	if x := r.sessions[c.Worker]; x != nil && x.offer != nil {
 		x.offer.proposed = false
 	}

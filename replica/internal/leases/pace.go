@@ -43,7 +43,7 @@ type sessionPace struct {
 }
 
 // followWorkers adapts the factor to the number of workers.
-func (r *Roster) followWorkers(s *scheduler.State) {
+func (r *SessionTable) followWorkers(s *scheduler.State) {
 	workers := len(s.Workers())
 	if r.pace.firstTime == 0 { // a worker needs half of its lease to leave a silent leader
 		r.pace.firstTime = r.times.Lease*time.Duration(leaderstream.SlowestPace(workers)) + queueTime(workers)
@@ -51,13 +51,13 @@ func (r *Roster) followWorkers(s *scheduler.State) {
 	r.pace.factor = leaderstream.NextPace(r.pace.factor, workers)
 }
 
-func (r *Roster) timesWith(factor int) *api.Welcome {
+func (r *SessionTable) timesWith(factor int) *api.Welcome {
 	return &api.Welcome{Lease: int64(r.times.Lease) * int64(factor), Beat: int64(r.times.Beat) * int64(factor)}
 }
 
 // welcome chooses the periods of a new session, and tells the worker. The worker of a node always has
 // the usual ones, which Times.Dead needs.
-func (r *Roster) welcome(s *scheduler.State, x *Session, h *api.Hello) {
+func (r *SessionTable) welcome(s *scheduler.State, x *Session, h *api.Hello) {
 	r.followWorkers(s)
 	x.pace = sessionPace{factor: 1}
 	if h.Node == "" {
@@ -71,7 +71,7 @@ func (r *Roster) welcome(s *scheduler.State, x *Session, h *api.Hello) {
 }
 
 // adjustPace updates the periods of the farm and of all sessions.
-func (r *Roster) adjustPace(s *scheduler.State, now time.Time) {
+func (r *SessionTable) adjustPace(s *scheduler.State, now time.Time) {
 	r.followWorkers(s)
 	away := 0
 	for _, x := range r.sessions { // the order does not matter
@@ -86,7 +86,7 @@ func (r *Roster) adjustPace(s *scheduler.State, now time.Time) {
 
 // adjustSession tells a worker new times. A longer lease applies at once. A shorter one applies after
 // the present one, because the worker must first learn of it.
-func (r *Roster) adjustSession(x *Session, now time.Time) {
+func (r *SessionTable) adjustSession(x *Session, now time.Time) {
 	p, lease := &x.pace, r.times.Lease*time.Duration(r.pace.factor)
 	switch {
 	case p.factor != r.pace.factor:
@@ -98,7 +98,7 @@ func (r *Roster) adjustSession(x *Session, now time.Time) {
 }
 
 // timesOf returns the periods after which a worker is lost. x is its session, or nil.
-func (r *Roster) timesOf(w *record.Worker, x *Session) Times {
+func (r *SessionTable) timesOf(w *record.Worker, x *Session) Times {
 	t := r.times
 	switch {
 	case x == nil || x.incarnation != w.Incarnation:
@@ -113,7 +113,7 @@ func (r *Roster) timesOf(w *record.Worker, x *Session) Times {
 }
 
 // delayed reports whether the leader itself keeps a worker waiting. That time is no silence of the worker.
-func (r *Roster) delayed(worker string, x *Session, now time.Time) bool {
+func (r *SessionTable) delayed(worker string, x *Session, now time.Time) bool {
 	switch {
 	case r.Delays == nil:
 		return false

@@ -35,7 +35,7 @@ const (
 func entryGap(age time.Duration) time.Duration { return max(age/8, minEntryGap) }
 
 // patience holds the facts of one leadership about the waits for workers. Its durations count from
-// Roster.leadingSince, so they leave out suspensions.
+// SessionTable.leadingSince, so they leave out suspensions.
 type patience struct {
 	inherited int64                    // log time of the last entry before this leadership
 	now       time.Duration            // time of the last review
@@ -76,11 +76,11 @@ func (p *patience) greet(id incarnation) {
 }
 
 // Inherit passes the state that the leaders before this one have left. Call it after Lead.
-func (r *Roster) Inherit(s *scheduler.State) { r.patience.inherited = s.Clock }
+func (r *SessionTable) Inherit(s *scheduler.State) { r.patience.inherited = s.Clock }
 
 // review is one call of Review.
 type review struct {
-	*Roster
+	*SessionTable
 	s       *scheduler.State
 	now     time.Time
 	logTime int64
@@ -89,8 +89,8 @@ type review struct {
 
 // Review is like LostWorkers, but waits for long attempts. logTime is the log time at now. The caller
 // must propose the commands, and pass the outcome of each to Reviewed.
-func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []record.Command {
-	v := review{Roster: r, s: s, now: now, logTime: logTime}
+func (r *SessionTable) Review(s *scheduler.State, now time.Time, logTime int64) []record.Command {
+	v := review{SessionTable: r, s: s, now: now, logTime: logTime}
 	r.patience.now = now.Sub(r.leadingSince)
 	for _, c := range r.LostWorkers(s, now) {
 		v.leaseEnded(s.Worker(c.Worker), c)
@@ -117,7 +117,7 @@ func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []reco
 }
 
 // Reviewed receives the outcome of a command from Review. After an error, Review returns the command again.
-func (r *Roster) Reviewed(command record.Command, err error) {
+func (r *SessionTable) Reviewed(command record.Command, err error) {
 	switch c := command.(type) {
 	case *record.Tick:
 		r.patience.ticking = false
@@ -142,7 +142,7 @@ func (r *Roster) Reviewed(command record.Command, err error) {
 }
 
 // sessionOf returns the session of the worker's current incarnation, or nil.
-func (r *Roster) sessionOf(w *record.Worker) *Session {
+func (r *SessionTable) sessionOf(w *record.Worker) *Session {
 	if x := r.sessions[w.ID]; x != nil && x.incarnation == w.Incarnation {
 		return x
 	}
@@ -371,7 +371,7 @@ type sessionPatience struct {
 	hungUp      bool                // the worker's process has ended
 }
 
-func (r *Roster) newPatience(s *scheduler.State, h *api.Hello, now time.Time) sessionPatience {
+func (r *SessionTable) newPatience(s *scheduler.State, h *api.Hello, now time.Time) sessionPatience {
 	p := sessionPatience{lease: r.times.Lease, patience: min(max(h.Patience, 0), record.MaxPatience), lastContact: now}
 	held := make(map[record.AttemptRef]bool, len(h.Holds))
 	for _, a := range h.Holds {

@@ -15,7 +15,7 @@ func TestHostIsRecorded(t *testing.T) {
 	if got := w.s.Worker("w").Host; got != host {
 		t.Fatalf("the worker has the host %d, want %d", got, host)
 	}
-	v := review{Roster: w.r, s: w.s}
+	v := review{SessionTable: w.r, s: w.s}
 	if again := v.missingHosts(); len(again) > 0 {
 		t.Errorf("the leader proposes %v again", again)
 	}

@@ -39,12 +39,12 @@ func (k *worker) Answer(encoded superstep.Encoding) {
 	}
 }
 
-// receivePieces passes the answers in a message to the roster.
+// receivePieces passes the answers in a message to the session table.
 func (n *node) receivePieces(l *link, pieces []*api.WavePiece) {
 	if len(pieces) == 0 {
 		return
 	}
-	commands, err := n.roster.ReceivePieces(l.session, pieces, n.w.mono(), &sync.Mutex{})
+	commands, err := n.sessionTable.ReceivePieces(l.session, pieces, n.w.mono(), &sync.Mutex{})
 	if err != nil {
 		n.w.fail("panic", "%s refuses an answer of %s: %v", n.id, l.worker.id, err)
 	}
@@ -82,9 +82,9 @@ func (w *world) withoutFastPaths(n *node, deadline time.Duration, end func()) {
 	if w.leader != n {
 		return
 	}
-	n.roster.HoldFastPaths(true)
+	n.sessionTable.HoldFastPaths(true)
 	switch {
-	case !n.roster.RunsFastPaths():
+	case !n.sessionTable.RunsFastPaths():
 	case w.now < deadline:
 		n.after(5*time.Millisecond, func() { w.withoutFastPaths(n, deadline, end) })
 		return

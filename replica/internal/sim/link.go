@@ -185,7 +185,7 @@ func (n *node) admitWorker(l *link, h *api.Hello) {
 			n.welcome(l, h)
 		})
 	}
-	old := n.roster.EndPreviousSession(h)
+	old := n.sessionTable.EndPreviousSession(h)
 	n.sendInstructions()
 	if old == nil {
 		up()
@@ -202,7 +202,7 @@ func (n *node) admitWorker(l *link, h *api.Hello) {
 
 func (n *node) welcome(l *link, h *api.Hello) {
 	var err error
-	n.machine.View(func(s *scheduler.State) { l.session, err = n.roster.Open(s, h, l, n.w.mono()) })
+	n.machine.View(func(s *scheduler.State) { l.session, err = n.sessionTable.Open(s, h, l, n.w.mono()) })
 	if err != nil {
 		l.End(err)
 		return

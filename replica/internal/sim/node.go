@@ -61,7 +61,7 @@ type node struct {
 	term            uint64 // term of its last election
 	barrier         uint64 // index that it must apply before it leads; 0 if it was not elected
 	leading         bool   // it considers itself the leader
-	roster          *leases.Roster
+	sessionTable    *leases.SessionTable
 	links           []*link // streams to workers, oldest first
 	buffer          []proposal
 	entryScheduled  bool
@@ -116,7 +116,7 @@ func (n *node) open() {
 	n.machine, n.up, n.applying, n.entryScheduled = m, true, false, false
 	n.clock = logtime.Clock{}
 	m.View(func(s *scheduler.State) { n.clock.Saw(s, n.w.elapsed()) })
-	n.roster = leases.New(leases.Times{Lease: leaseTime, Grace: graceTime, Beat: beatTime})
+	n.sessionTable = leases.New(leases.Times{Lease: leaseTime, Grace: graceTime, Beat: beatTime})
 	n.applied = n.onDisk()
 	if n.applied < n.deletedLog {
 		n.w.fail("disk", "the state of %s ends at entry %d, but its log begins after entry %d", n.id, n.applied, n.deletedLog)
@@ -299,7 +299,7 @@ func (n *node) onApply(a fsm.Applied) {
 	}
 	n.clock.Saw(a.State, n.w.elapsed())
 	if n.leading {
-		n.roster.SendEffects(a.State, a.Effects)
+		n.sessionTable.SendEffects(a.State, a.Effects)
 	}
 }
 
@@ -353,8 +353,8 @@ func (n *node) startLeadership() {
 func (n *node) becomeLeader() {
 	n.barrier = 0
 	n.leading = true
-	n.roster.Lead(true, n.w.mono())
-	n.machine.View(n.roster.Inherit)
+	n.sessionTable.Lead(true, n.w.mono())
+	n.machine.View(n.sessionTable.Inherit)
 	n.leadingSince, n.heard, n.sawEnd = n.w.now, map[string]time.Duration{}, map[workerLife]bool{}
 	n.w.record("%s leads", n.id)
 	n.ticks = 0
@@ -368,7 +368,7 @@ func (n *node) stepDown() {
 	}
 	n.w.record("%s learns that it is no longer the leader", n.id)
 	n.leading, n.barrier = false, 0
-	n.roster.Lead(false, n.w.mono())
+	n.sessionTable.Lead(false, n.w.mono())
 	flights, buffer := n.proposedEntries, n.buffer
 	n.proposedEntries, n.buffer = nil, nil
 	for _, f := range flights {
@@ -480,7 +480,7 @@ func (n *node) tick() {
 	n.machine.View(func(s *scheduler.State) {
 		due, early = n.dueSchedules(s), n.rewind(s)
 		deadline = s.NextDeadline()
-		reviewed = n.roster.Review(s, n.w.mono(), n.logTime())
+		reviewed = n.sessionTable.Review(s, n.w.mono(), n.logTime())
 	})
 	n.checkCalendar()
 	if deadline != 0 && deadline <= n.logTime() && !n.ticking {
@@ -522,9 +522,9 @@ func (n *node) proposeReviewed(command record.Command) {
 		n.checkWaits(&c.WorkerLost, c.Awaited)
 	}
 	n.propose(command, func(_ record.Result, err error) {
-		n.roster.Reviewed(command, err)
+		n.sessionTable.Reviewed(command, err)
 		if _, isOfFastPath := command.(*record.AdvanceFastPath); isOfFastPath && err == nil {
-			for _, next := range n.roster.FastPathCommands() {
+			for _, next := range n.sessionTable.FastPathCommands() {
 				n.proposeReviewed(next)
 			}
 		}
