@@ -282,7 +282,7 @@ func TestFilesAreReleased(t *testing.T) {
 			s.Effects()
 		}
 		if seed%2 == 0 { // as "farm restore" does
-			err := s.Refound(&record.Refounding{Cluster: "new", Now: s.Today() + record.Second, FailRunning: true, Member: record.Member{Node: "n2"},
+			err := s.RestoreFarm(&record.FarmRestore{Cluster: "new", Now: s.Today() + record.Second, FailRunning: true, Member: record.Member{Node: "n2"},
 				Skip: func(_ *record.Schedule, after int64) (int64, uint64, error) { return after + record.Second, 1, nil }})
 			if err := errors.Join(err, checkFiles(s)); err != nil {
 				t.Fatalf("seed %d: restored: %v", seed, err)

@@ -105,7 +105,7 @@
 //	retention, observer        finished tasks, and the events for their index
 //	memory, full, work budget  the limits of the nodes' memory, of their disks, and of one log entry
 //	calendar, starts           the two clocks, and the numbered starts of nodes
-//	refound, pause             restored farms
+//	restore, pause             restored farms
 //	lastbackup                 the date of the last backup
 //	query, checkrecords        reading and verifying the state
 //

@@ -408,10 +408,10 @@ func (s *State) nextDeadlineInPause() int64 {
 // paused farm writes no entries, so its clock cannot tell whether the timer is due.
 const awaitedUnpause = "the end of the restored farm's pause"
 
-// Refound turns the state of a backup into the first state of a new farm, which has at least
+// RestoreFarm turns the state of a backup into the first state of a new farm, which has at least
 // FloorLevel. It is not a command: other replicas receive the result as a snapshot. After an error
 // the state is unusable.
-func (s *State) Refound(c *record.Refounding) error {
+func (s *State) RestoreFarm(c *record.FarmRestore) error {
 	if c.Paused || s.pause.on {
 		s.setPause(farmPause{on: true})
 	}
@@ -431,7 +431,7 @@ func (s *State) Refound(c *record.Refounding) error {
 		return err
 	}
 	s.keepRightsOfNodes()
-	if r := s.access.Refound(c, s.moment()); r.Code != record.OK {
+	if r := s.access.RestoreFarm(c, s.moment()); r.Code != record.OK {
 		return fmt.Errorf("create the first token: %s", r.Detail)
 	}
 	s.followTokens()

@@ -52,7 +52,7 @@ func (h *history) restoreBackup() bool {
 	h.nextEntry()
 	h.s.Settle()
 	r := h.load(h.replicas[0].records)
-	c := &Refounding{Cluster: h.freshID(), Taken: r.state.Today(), Now: r.state.Today() + h.duration("age"), Member: Member{Node: "n1", Key: KeyOf("n1")},
+	c := &FarmRestore{Cluster: h.freshID(), Taken: r.state.Today(), Now: r.state.Today() + h.duration("age"), Member: Member{Node: "n1", Key: KeyOf("n1")},
 		Skip: func(_ *Schedule, after int64) (int64, uint64, error) { return (after/second + 1) * second, 1, nil }}
 	c.FailRunning = h.happens("restore that fails running tasks", 2)
 	c.Paused = h.happens("paused restore", 2)
@@ -61,7 +61,7 @@ func (h *history) restoreBackup() bool {
 		h.tokens["admin"] = TokenID(FirstToken, c.Admin)
 	}
 	h.log("  %s later, with %q", describeTime(c.Now-c.Taken), h.used)
-	if err := r.state.Refound(c); err != nil {
+	if err := r.state.RestoreFarm(c); err != nil {
 		h.abort(inconsistent, "restore: %v", err)
 	}
 	r.state.Settle()

@@ -229,9 +229,9 @@ func TestRestoredJobsAndStepsKeepTheRightsOfANode(t *testing.T) {
 	for _, c := range []record.Command{&record.OpenJob{ID: "j", Fold: "sum"}, &record.OpenStep{ID: "s", Group: trio}} {
 		s := newStepBank(t)
 		s.want(record.OK, record.NodePrefix+"n1", c)
-		restore := refounding(s.state.Today())
+		restore := farmRestore(s.state.Today())
 		restore.Member.Node = "other"
-		if err := s.state.Refound(restore); err != nil {
+		if err := s.state.RestoreFarm(restore); err != nil {
 			t.Fatal(err)
 		}
 		if r := s.state.PermitsNamespace(record.NodePrefix+"n1", "sum"); r.Code != record.OK {

@@ -24,9 +24,9 @@ func (s *scene) restorePaused() {
 	s.do(&record.FoundCluster{Cluster: "old"})
 	s.reload()
 	s.now += 24 * 3600 * record.Second
-	c := refounding(s.now)
+	c := farmRestore(s.now)
 	c.Paused = true
-	if err := s.state.Refound(c); err != nil {
+	if err := s.state.RestoreFarm(c); err != nil {
 		s.t.Fatal(err)
 	}
 	s.reload()
@@ -92,12 +92,12 @@ func randomBackup(t *rapid.T) (g *traffic, next func() record.Command) {
 }
 
 func restoreAt(t *rapid.T, backup plainRecords, now int64, paused bool) *State {
-	s, c := mustLoad(maps.Clone(backup)), refounding(now)
+	s, c := mustLoad(maps.Clone(backup)), farmRestore(now)
 	c.Paused = paused
 	if !paused {
 		s.Step(&record.RaiseLevel{Level: record.FloorLevel})
 	}
-	if err := s.Refound(c); err != nil {
+	if err := s.RestoreFarm(c); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -201,7 +201,7 @@ func TestPauseHoldsWorkUntilItsEnd(t *testing.T) {
 	}
 
 	s.reload()
-	if err := s.state.Refound(refounding(s.now)); err != nil || !s.state.Paused() || s.state.Level != record.FloorLevel {
+	if err := s.state.RestoreFarm(farmRestore(s.now)); err != nil || !s.state.Paused() || s.state.Level != record.FloorLevel {
 		t.Fatalf("the backup of a paused farm gives one at level %d that runs: %v", s.state.Level, err)
 	}
 	s.do(&record.WorkerUp{Worker: "w", Incarnation: 10, Slots: 8})
@@ -343,9 +343,9 @@ func TestTokensInAPause(t *testing.T) {
 	s := newSecuredState(t)
 	user := s.create(record.Grant{Name: "user", Role: record.RoleRun, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
 	brief := s.create(access.AdminGrant("brief", record.Fingerprint{}), 3600*record.Second)
-	c := refounding(2 * record.Second)
+	c := farmRestore(2 * record.Second)
 	c.Paused = true
-	if err := s.state.Refound(c); err != nil {
+	if err := s.state.RestoreFarm(c); err != nil {
 		t.Fatal(err)
 	}
 	if at := s.state.NextDeadline(); at != 3601*record.Second {

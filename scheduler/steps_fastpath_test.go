@@ -465,7 +465,7 @@ func TestRestoredFarmRepeatsTheRoundsOfAFastPath(t *testing.T) {
 	s.do(&record.FoundCluster{Cluster: "old"})
 	s.do(s.progress(8))
 	s.reload()
-	if err := s.state.Refound(&record.Refounding{Cluster: "new", Taken: s.now, Now: s.now}); err != nil {
+	if err := s.state.RestoreFarm(&record.FarmRestore{Cluster: "new", Taken: s.now, Now: s.now}); err != nil {
 		t.Fatal(err)
 	}
 	s.restartWorker()

@@ -257,7 +257,7 @@ func TestLoopContinuesFromABackup(t *testing.T) {
 	s.do(loopOf(2, false))
 	s.do(s.logReport(s.heads()[0].ID, "c1"))
 	s.reload()
-	if err := s.state.Refound(&record.Refounding{Cluster: "new", Now: s.now + record.Retention, FailRunning: true}); err != nil {
+	if err := s.state.RestoreFarm(&record.FarmRestore{Cluster: "new", Now: s.now + record.Retention, FailRunning: true}); err != nil {
 		t.Fatal(err)
 	}
 	s.do(&record.WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: []string{"level:9"}})

@@ -139,7 +139,7 @@ func FireSchedule(x *record.Schedule, now int64, level uint64) (*record.FireSche
 	return c, nil
 }
 
-// SkipSchedule is record.Refounding.Skip.
+// SkipSchedule is record.FarmRestore.Skip.
 func SkipSchedule(x *record.Schedule, after int64) (next int64, missed uint64, err error) {
 	p, err := newPlan(x.Spec, x.Zone)
 	if err != nil {

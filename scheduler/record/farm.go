@@ -120,8 +120,8 @@ const (
 	RestoredBy = "restore"
 )
 
-// Refounding describes the new farm into which Refound turns the state of a backup.
-type Refounding struct {
+// FarmRestore describes the new farm into which RestoreFarm turns the state of a backup.
+type FarmRestore struct {
 	Cluster     string
 	Taken, Now  int64 // calendar times of the backup and of the restore
 	FailRunning bool  // running tasks fail, instead of being queued again

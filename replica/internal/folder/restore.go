@@ -39,7 +39,7 @@ func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Res
 		if err != nil {
 			return err
 		}
-		return errors.Join(c.refound(m, h, &skipped), m.Close())
+		return errors.Join(c.restoreFarm(m, h, &skipped), m.Close())
 	})
 	if err != nil {
 		return err
@@ -50,8 +50,8 @@ func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Res
 	return nil
 }
 
-// refound gives a loaded backup a new identity, and writes the other files of its node.
-func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader, skipped *skippedRuns) error {
+// restoreFarm gives a loaded backup a new identity, and writes the other files of its node.
+func (c *Restoration) restoreFarm(m *fsm.Machine, h *fsm.BackupHeader, skipped *skippedRuns) error {
 	if c.Inspect != nil {
 		m.View(func(s *scheduler.State) { c.Paused = c.Inspect(s) || c.Paused })
 	}
@@ -60,7 +60,7 @@ func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader, skipped *skip
 	if err != nil {
 		return err
 	}
-	farm := &record.Refounding{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
+	farm := &record.FarmRestore{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
 		Paused: c.Paused, Skip: skipped.skip, Member: record.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
 	if c.Secret != nil {
 		if knowsSecret(m, c.Secret) {
@@ -69,7 +69,7 @@ func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader, skipped *skip
 		founding := keys.Founding()
 		farm.Authority, farm.Admin = &founding.Authority, founding.Admin
 	}
-	if err := m.Refound(farm, UnknownAddress(me.Instance)); err != nil {
+	if err := m.RestoreFarm(farm, UnknownAddress(me.Instance)); err != nil {
 		return err
 	}
 	m.View(func(s *scheduler.State) { keys.Learn(s.Trust()) })

@@ -10,8 +10,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// Refound makes the new node the only member, and replaces the authority if c has one.
-func (a *Control) Refound(c *record.Refounding, at record.Moment) record.Result {
+// RestoreFarm makes the new node the only member, and replaces the authority if c has one.
+func (a *Control) RestoreFarm(c *record.FarmRestore, at record.Moment) record.Result {
 	if c.Authority == nil && a.Trust.Stage < record.StageTokens { // at StageNodes no further node could join
 		a.Trust = &record.Trust{}
 		a.rec.Delete(trustKey)

@@ -44,15 +44,15 @@ func checkBackup(ctx context.Context, s *scheduler.State, h *BackupHeader, index
 	return err
 }
 
-// Refound turns a machine from LoadBackup into the first state of a new farm, whose only member has
-// the given address. For raft that state is an installed snapshot of the first term, so it needs
-// no log. The state is on disk after Close.
-func (m *Machine) Refound(c *record.Refounding, address string) error {
+// RestoreFarm turns a machine from LoadBackup into the first state of a new farm, whose only member
+// has the given address. For raft that state is an installed snapshot of the first term, so it
+// needs no log. The state is on disk after Close.
+func (m *Machine) RestoreFarm(c *record.FarmRestore, address string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	err := catchPanics("while it prepared the restored farm", func() error {
 		defer m.provoke(nil) // a restore advances the clock too
-		return m.state.Refound(c)
+		return m.state.RestoreFarm(c)
 	})
 	if err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 	"farm/scheduler/record"
 )
 
-func refounding(now int64) *record.Refounding {
-	return &record.Refounding{Cluster: "new", Taken: record.Second, Now: now, Member: record.Member{Node: "first", Key: testKey("first")},
+func farmRestore(now int64) *record.FarmRestore {
+	return &record.FarmRestore{Cluster: "new", Taken: record.Second, Now: now, Member: record.Member{Node: "first", Key: testKey("first")},
 		Skip: func(_ *record.Schedule, after int64) (int64, uint64, error) {
 			return (after/record.Second + 1) * record.Second, 1, nil
 		}}
@@ -23,8 +23,8 @@ func refounding(now int64) *record.Refounding {
 
 func neverStop() error { return nil }
 
-// TestRefoundAnyState restores random states of both levels.
-func TestRefoundAnyState(t *testing.T) {
+// TestRestoreFarmAnyState restores random states of both levels.
+func TestRestoreFarmAnyState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})
 		s.Step(&record.FoundCluster{Cluster: "old"})
@@ -39,9 +39,9 @@ func TestRefoundAnyState(t *testing.T) {
 		}
 		before := s
 		s = mustLoad(s.settled())
-		c := refounding(s.Today() + rapid.Int64Range(-5, 100).Draw(t, "gap")*record.Second)
+		c := farmRestore(s.Today() + rapid.Int64Range(-5, 100).Draw(t, "gap")*record.Second)
 		c.FailRunning = rapid.Bool().Draw(t, "fail")
-		if err := errors.Join(s.CheckRecords(neverStop), s.Refound(c)); err != nil {
+		if err := errors.Join(s.CheckRecords(neverStop), s.RestoreFarm(c)); err != nil {
 			t.Fatal(err)
 		}
 		s = mustLoad(s.settled())
@@ -73,9 +73,9 @@ func TestRestoredWorkKeepsItsRights(t *testing.T) {
 		s.want(record.OK, token, &record.PutSchedule{Name: name, CatchUp: record.CatchUpAll, Next: 2 * record.Second, Task: &record.Submit{Kind: record.Run, Namespace: name}})
 	}
 	for _, secret := range []string{"second", "third"} { // a restored farm can be restored again
-		c := refounding(100 * record.Second)
+		c := farmRestore(100 * record.Second)
 		c.Authority, c.Admin = &record.Authority{Certificate: []byte(secret), PrivateKey: []byte(secret)}, testKey(secret)
-		if err := s.state.Refound(c); err != nil {
+		if err := s.state.RestoreFarm(c); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"a1", "a2"} {
@@ -93,15 +93,15 @@ func TestRestoredWorkKeepsItsRights(t *testing.T) {
 	}
 }
 
-func TestRefoundAtLimitOfTokens(t *testing.T) {
+func TestRestoreFarmAtLimitOfTokens(t *testing.T) {
 	s := newSecuredState(t)
 	for i := len(s.state.Tokens()); i < record.MaxTokens; i++ {
 		name := fmt.Sprint("user", i)
 		s.state.access.Tokens.Put(&record.Token{ID: name, Grant: access.AdminGrant(name, testKey(name))})
 	}
-	c := refounding(100 * record.Second)
+	c := farmRestore(100 * record.Second)
 	c.Authority, c.Admin = &record.Authority{Certificate: []byte("new"), PrivateKey: []byte("new")}, testKey("new")
-	if err := s.state.Refound(c); err != nil {
+	if err := s.state.RestoreFarm(c); err != nil {
 		t.Fatal(err)
 	}
 	s.want(record.OK, record.TokenID(record.FirstToken, c.Admin), &record.Submit{ID: "x", Kind: record.Run})
