@@ -386,10 +386,11 @@ func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
 	return ids, 0
 }
 
-// ShelvedFrom returns the IDs of some finished tasks on the shelves that have ended until a log time, the oldest first. from is
-// empty at first, and then the previous value of next, which is empty at the end.
-func (s *State) ShelvedFrom(from string, until int64) (ids []string, next string) {
-	for _, e := range s.retention.Shelves.TasksFrom(from, until, active.KeysPerScan) {
+// ClassEntriesFrom returns the IDs of some finished tasks in the retention classes that have ended
+// until a log time, the oldest first. from is empty at first, and then the previous value of next,
+// which is empty at the end.
+func (s *State) ClassEntriesFrom(from string, until int64) (ids []string, next string) {
+	for _, e := range s.retention.RetentionClasses.TasksFrom(from, until, active.KeysPerScan) {
 		ids = append(ids, e.ID)
 		if len(ids) == active.KeysPerScan {
 			next = retention.KeyAfter(&e.Listed)
@@ -398,8 +399,8 @@ func (s *State) ShelvedFrom(from string, until int64) (ids []string, next string
 	return ids, next
 }
 
-// KeptIDs returns the IDs of the finished tasks that are neither in the list nor on a shelf. A task can move from the
-// list to a shelf, and from both to these, but not back.
+// KeptIDs returns the IDs of the finished tasks that are neither in the list nor in a retention
+// class. A task can move from the list to a class, and from both to these, but not back.
 func (s *State) KeptIDs() []string {
 	ids := make([]string, len(s.retention.Kept.ByExpiry))
 	for i, k := range s.retention.Kept.ByExpiry {

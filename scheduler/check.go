@@ -14,9 +14,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, shelves, items, chunks, files and
-// checkpoints. It returns the first problem, or the first error of stop, which it calls for each record. Like all
-// reads, it panics if it cannot decode an item.
+// CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, retention classes,
+// items, chunks, files and checkpoints. It returns the first problem, or the first error of stop,
+// which it calls for each record. Like all reads, it panics if it cannot decode an item.
 func (s *State) CheckRecords(stop func() error) (err error) {
 	each := func(prefix string, check func(key string, b []byte) error) {
 		if err != nil {

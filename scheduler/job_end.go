@@ -276,8 +276,8 @@ func (s *State) stepRemoval(x *active.Removal) {
 		switch x.Stage {
 		case active.RemovingListed:
 			work += s.retention.RemoveListed(x, s.moment())
-		case active.RemovingShelved:
-			work += s.retention.RemoveShelved(x, s.moment())
+		case active.RemovingClassEntries:
+			work += s.retention.RemoveClassEntry(x, s.moment())
 		case active.RemovingKept:
 			work += s.retention.RemoveKept(x, s.moment())
 		default:

@@ -207,7 +207,7 @@ func (s *State) partOf(x *loops.Step, position int) (*record.Submit, record.Resu
 		r = record.FirstRefusal(s.permitsWork(x.By, c), r)
 	}
 	c.Step = x.ID
-	c.Options.Keep = cmp.Or(c.Options.Keep, record.Retention) // on that shelf it displaces no other task
+	c.Options.Keep = cmp.Or(c.Options.Keep, record.Retention) // in that retention class it displaces no other task
 	if t := s.Task(c.ID); t != nil && !t.IsPart() {
 		r = record.Refuse(record.Conflict, "another task has the ID %s", c.ID)
 	}

@@ -259,10 +259,10 @@ func (s *State) RealRetention(now int64) *record.RealRetention {
 		return min(max(now, s.Clock)-cut, record.Retention)
 	}
 	r := &record.RealRetention{Tasks: since(s.retention.Finished.CutTasks), Jobs: since(s.retention.Finished.CutResults), Failed: record.Retention}
-	for _, h := range s.retention.Shelves.ByExpiry {
+	for _, h := range s.retention.RetentionClasses.ByExpiry {
 		if stay := since(h.Cut); stay < record.Retention {
 			r.Failed = min(r.Failed, stay)
-			r.Queues = append(r.Queues, record.QueueRetention{Queue: strings.TrimPrefix(h.Name, retention.FailureShelf), Failed: stay})
+			r.Queues = append(r.Queues, record.QueueRetention{Queue: strings.TrimPrefix(h.Name, retention.FailureRetentionClass), Failed: stay})
 		}
 	}
 	slices.SortFunc(r.Queues, func(a, b record.QueueRetention) int { return strings.Compare(a.Queue, b.Queue) })

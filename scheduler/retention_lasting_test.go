@@ -71,7 +71,7 @@ func TestWhichFailuresLast(t *testing.T) {
 				if x.lasts {
 					s.want(record.OK, s.admin, &record.Retry{ID: "o/1", Selected: true})
 				}
-				if kept := &s.state.retention.Shelves; kept.Lasting != (retention.Amount{}) || kept.Destinations != 0 {
+				if kept := &s.state.retention.RetentionClasses; kept.Lasting != (retention.Amount{}) || kept.Destinations != 0 {
 					t.Errorf("%+v remain for %d destinations", kept.Lasting, kept.Destinations)
 				}
 			})
@@ -156,22 +156,22 @@ func TestManyDestinationsAreBounded(t *testing.T) {
 	s.do(&record.RaiseLevel{Level: record.NewestLevel})
 	r := &s.state.retention
 	r.Limits.Lasting.Count = 200
-	fill := func(shelf string, n int) {
+	fill := func(class string, n int) {
 		for i := range n {
-			r.Shelves.Add(retention.Shelved{Listed: record.Listed{Kind: record.ListedParked, ID: fmt.Sprint(shelf, i)}, Until: retention.Forever, Shelf: shelf})
+			r.RetentionClasses.Add(retention.ClassEntry{Listed: record.Listed{Kind: record.ListedParked, ID: fmt.Sprint(class, i)}, Until: retention.Forever, RetentionClass: class})
 		}
 	}
 	for i := range retention.MaxDestinations {
-		fill(r.ShelfOfDestination(fmt.Sprint("c", i), "", nil), 1)
+		fill(r.RetentionClassOfDestination(fmt.Sprint("c", i), "", nil), 1)
 	}
-	mail := r.ShelfOfDestination("", "", &record.TaskOptions{Needs: []string{record.NeedHandler + "mail"}})
+	mail := r.RetentionClassOfDestination("", "", &record.TaskOptions{Needs: []string{record.NeedHandler + "mail"}})
 	fill(mail, 2)
-	if r.Shelves.Destinations != retention.MaxDestinations/2+2 || !r.IsFull("uns=*") || r.IsFull(mail) {
-		t.Errorf("there are %d destinations, and the shared one has %+v", r.Shelves.Destinations, r.Shelves.Total("uns=*"))
+	if r.RetentionClasses.Destinations != retention.MaxDestinations/2+2 || !r.IsFull("uns=*") || r.IsFull(mail) {
+		t.Errorf("there are %d destinations, and the shared one has %+v", r.RetentionClasses.Destinations, r.RetentionClasses.Total("uns=*"))
 	}
 	fill("uns=c1x", 1000)
 	if !r.IsFull(mail) || r.IsFull("uns=c0") {
-		t.Errorf("with %+v in all, the limit is %+v", r.Shelves.Lasting, r.LastingLimit())
+		t.Errorf("with %+v in all, the limit is %+v", r.RetentionClasses.Lasting, r.LastingLimit())
 	}
 }
 

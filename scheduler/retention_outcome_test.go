@@ -96,21 +96,21 @@ func TestJobsDisplaceOnlyJobs(t *testing.T) {
 	s.wantTasks("a")
 }
 
-func TestQueuesShareTheLastShelf(t *testing.T) {
+func TestQueuesShareTheLastRetentionClass(t *testing.T) {
 	s := newScene(t, 1)
 	s.do(&record.RaiseLevel{Level: record.NewestLevel})
 	s.state.retention.Limits.Class.Count = 2
-	for i := range retention.MaxShelves + 3 {
+	for i := range retention.MaxRetentionClasses + 3 {
 		s.finishTask(record.Submit{ID: fmt.Sprint("t", i), Options: &record.TaskOptions{Queue: fmt.Sprint("q", i)}}, record.Permanent)
 	}
 	want := []record.QueueRetention{{Queue: "", Failed: 2 * record.Second}}
-	if got := s.state.RealRetention(s.now).Queues; len(s.state.retention.Shelves.ByName) != retention.MaxShelves+1 || !slices.Equal(got, want) || s.state.Task("t0") == nil {
-		t.Errorf("%d shelves, short retention %v", len(s.state.retention.Shelves.ByName), got)
+	if got := s.state.RealRetention(s.now).Queues; len(s.state.retention.RetentionClasses.ByName) != retention.MaxRetentionClasses+1 || !slices.Equal(got, want) || s.state.Task("t0") == nil {
+		t.Errorf("%d shelves, short retention %v", len(s.state.retention.RetentionClasses.ByName), got)
 	}
 }
 
-// The removal of a job finds its tasks in the list and on each kind of shelf.
-func TestJobRemovalSearchesTheShelves(t *testing.T) {
+// The removal of a job finds its tasks in the list and in each kind of retention class.
+func TestJobRemovalSearchesTheRetentionClasses(t *testing.T) {
 	s := smallScene(t)
 	s.do(&record.OpenJob{ID: "j"})
 	s.finishTask(record.Submit{ID: "result", Job: "j"}, record.Success)
@@ -127,8 +127,8 @@ func TestJobRemovalSearchesTheShelves(t *testing.T) {
 	s.wantTasks("c b a other")
 }
 
-// A task that a live one depends on outlasts its shelf.
-func TestNeededTaskOutlastsItsShelf(t *testing.T) {
+// A task that a live one depends on outlasts its retention class.
+func TestNeededTaskOutlastsItsRetentionClass(t *testing.T) {
 	s := smallScene(t)
 	s.finishTask(record.Submit{ID: "a"}, record.Permanent)
 	s.submit("next", "", record.Timing{After: []string{"a"}, AfterWhen: record.AllFinished, At: s.now + 2*record.Retention})
@@ -197,42 +197,42 @@ func TestRetryEndsBackoff(t *testing.T) {
 	}
 }
 
-// A shelf must return its entries like a sorted list, however much of it is in memory.
-func TestShelvesLikeSortedList(t *testing.T) {
+// A retention class must return its entries like a sorted list, however much of it is in memory.
+func TestRetentionClassesLikeSortedList(t *testing.T) {
 	for seed := range seeds.Range(2, 10) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		s := mustLoad(plainRecords{})
-		var all []retention.Shelved
+		var all []retention.ClassEntry
 		for i := range 1500 {
 			addsOfTen := []int{8, 3}[i/250%2]
 			switch {
 			case len(all) == 0 || rnd.IntN(10) < addsOfTen:
 				at := []int64{0, 5, rnd.Int64N(50), rnd.Int64N(record.Retention)}[rnd.IntN(4)]
-				e := retention.Shelved{Listed: record.Listed{Kind: record.ListedTask, At: at, Size: 1, ID: fmt.Sprint(i)}, Until: rnd.Int64N(100), Shelf: retention.KeepShelf}
-				s.retention.Shelves.Add(e)
+				e := retention.ClassEntry{Listed: record.Listed{Kind: record.ListedTask, At: at, Size: 1, ID: fmt.Sprint(i)}, Until: rnd.Int64N(100), RetentionClass: retention.KeepRetentionClass}
+				s.retention.RetentionClasses.Add(e)
 				all = append(all, e)
 				slices.SortFunc(all, retention.CompareExpiry)
 			default:
 				k := []int{0, rnd.IntN(len(all))}[rnd.IntN(2)]
-				s.retention.Shelves.Take(record.ListedTask, all[k].ID, all[k].At)
+				s.retention.RetentionClasses.Take(record.ListedTask, all[k].ID, all[k].At)
 				all = slices.Delete(all, k, k+1)
 			}
-			if first := s.retention.Shelves.First(); len(all) > 0 && *first != all[0] {
+			if first := s.retention.RetentionClasses.First(); len(all) > 0 && *first != all[0] {
 				t.Fatalf("seed %d, step %d: the first entry is %v, want %v", seed, i, first, all[0])
 			}
 			if i%100 != 99 {
 				continue
 			}
 			s = mustLoad(s.settled())
-			checkNewestFirst(t, &s.retention.Shelves, slices.Clone(all), 1+rnd.IntN(30))
+			checkNewestFirst(t, &s.retention.RetentionClasses, slices.Clone(all), 1+rnd.IntN(30))
 		}
 	}
 }
 
-func checkNewestFirst(t *testing.T, a *retention.Shelves, want []retention.Shelved, limit int) {
+func checkNewestFirst(t *testing.T, a *retention.RetentionClasses, want []retention.ClassEntry, limit int) {
 	t.Helper()
-	slices.SortFunc(want, func(a, b retention.Shelved) int { return strings.Compare(a.ID, b.ID) })
-	slices.SortStableFunc(want, func(a, b retention.Shelved) int { return cmp.Compare(b.At, a.At) })
+	slices.SortFunc(want, func(a, b retention.ClassEntry) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortStableFunc(want, func(a, b retention.ClassEntry) int { return cmp.Compare(b.At, a.At) })
 	for last := (record.Listed{At: record.Retention}); len(want) > 0; {
 		n := min(limit, len(want))
 		if got := a.TasksBehind(last.At, last.ID, limit); len(got) < n || !reflect.DeepEqual(got[:n], want[:n]) {

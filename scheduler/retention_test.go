@@ -56,11 +56,11 @@ func checkRetained(s *State) error {
 	if err != nil {
 		return err
 	}
-	shelved, err := checkShelves(s)
+	classEntry, err := checkRetentionClasses(s)
 	if err != nil {
 		return err
 	}
-	own += shelved
+	own += classEntry
 	for _, prefix := range []string{"t/", "h/"} {
 		s.rec.Scan(prefix, "", func(string, []byte) bool { stored++; return true })
 	}
@@ -70,8 +70,9 @@ func checkRetained(s *State) error {
 	return nil
 }
 
-// checkShelves checks the shelves like "farm verify", and the sizes of their entries. It returns the number of entries.
-func checkShelves(s *State) (n int, err error) {
+// checkRetentionClasses checks the retention classes like "farm verify", and the sizes of their
+// entries. It returns the number of entries.
+func checkRetentionClasses(s *State) (n int, err error) {
 	each := func(prefix string, check func(string, []byte) error) {
 		s.rec.Scan(prefix, "", func(key string, b []byte) bool {
 			err = cmp.Or(err, check(key, b))
@@ -81,9 +82,9 @@ func checkShelves(s *State) (n int, err error) {
 	s.retention.Check(each)
 	each(record.ExpiryPrefix, func(key string, b []byte) error {
 		n++
-		e := retention.MustShelved(key, b)
+		e := retention.MustClassEntry(key, b)
 		size := retainedSize(s, e.Key(), e.Size)
-		if retention.IsLastingShelf(e.Shelf) {
+		if retention.IsLastingRetentionClass(e.RetentionClass) {
 			size = s.Task(e.ID).LastingBytes(size)
 		}
 		if e.Size != size {

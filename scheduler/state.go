@@ -171,7 +171,7 @@ func Load(rec record.Records) (*State, error) {
 	each(blobs.SparePrefix, s.blobs.Files.LoadSpare)
 	each(retention.ExpiredKey, s.retention.Expired.Load)
 	each("k/", s.retention.Kept.Load)
-	each(record.ShelfPrefix, s.retention.Shelves.Load)
+	each(record.RetentionClassPrefix, s.retention.RetentionClasses.Load)
 	each(blobs.CheckpointPrefix, s.checkpoints.Load)
 	each("s/", s.schedules.Load)
 	each(record.DeploymentPrefix, s.deployments.Load)
@@ -279,9 +279,10 @@ func emptyState(rec record.Records) *State {
 	return s
 }
 
-// loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the first entries of the shelves.
+// loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the
+// first entries of the retention classes.
 func (s *State) loadTotals() (err error) {
-	if err := s.retention.Shelves.Loaded(); err != nil {
+	if err := s.retention.RetentionClasses.Loaded(); err != nil {
 		return err
 	}
 	if err := s.retention.Parked.Load(); err != nil {
@@ -474,7 +475,7 @@ func (s *State) Settle() {
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
 	return len(s.dirtyTasks) + len(s.steps.Dirty) + len(s.namespaces.Dirty) + len(s.jobs.Dirty) + len(s.workers.Dirty) +
-		len(s.retention.Shelves.Dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
+		len(s.retention.RetentionClasses.Dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
 }
 
 // touch marks a live task that the current command changes.

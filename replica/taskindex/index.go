@@ -162,7 +162,7 @@ func (x *Index) Build(ctx context.Context) {
 		r.load(ids)
 	}
 	for from, more := "", true; more && r.err == nil; more = from != "" {
-		r.step(func(s *scheduler.State) { ids, from = s.ShelvedFrom(from, r.now) })
+		r.step(func(s *scheduler.State) { ids, from = s.ClassEntriesFrom(from, r.now) })
 		r.load(ids)
 	}
 	r.step(func(s *scheduler.State) { ids = s.KeptIDs() })

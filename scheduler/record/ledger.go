@@ -166,8 +166,9 @@ func (a *Anew) CancelsTimers(timersIn func(namespace string) []*Task) bool {
 // AdoptWork lets all new work leave receipts, and gives them to a portion of the named tasks and loops that
 // the farm still has. The leader proposes it from the level NamespaceReceipts on, until all have them.
 //
-// The marks of loops and the shelf of setups serve until then, and go afterwards. Nobody knows which names
-// an earlier task has changed. So other work on any name that its namespace has now concerns its receipt.
+// The marks of loops and the retention class of setups serve until then, and go afterwards. Nobody
+// knows which names an earlier task has changed. So other work on any name that its namespace has
+// now concerns its receipt.
 type AdoptWork struct{}
 
 // AppendTo implements Command.

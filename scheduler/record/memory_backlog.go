@@ -40,7 +40,7 @@ type stockKind uint8
 const (
 	NamespaceStock stockKind = iota + 1
 	FailureStock             // old failed timers and replies that their objects still want
-	LastingStock             // the kept failures of the shelf in OwnerKey.Work; they are outside the account
+	LastingStock             // the kept failures of the retention class in OwnerKey.Work; they are outside the account
 )
 
 // StartsLate reports whether a task of any source was submitted with a delay or a start time.

@@ -130,11 +130,11 @@ type ExpiredFailures struct {
 }
 
 const (
-	ShelfPrefix  = "FS/"
-	ExpiryPrefix = "FX/"
-	EndPrefix    = "FE/"
-	EndedTasks   = EndPrefix + "t/"
-	TimeBytes    = 8
+	RetentionClassPrefix = "FS/"
+	ExpiryPrefix         = "FX/"
+	EndPrefix            = "FE/"
+	EndedTasks           = EndPrefix + "t/"
+	TimeBytes            = 8
 )
 
 // Subject returns the letter with which the key of the finished task or job begins.

@@ -51,13 +51,14 @@ const KeysPerScan = RemovalWork / 2
 // removalStage is the part of the state that a removal searches.
 type removalStage uint8
 
-// A removal searches the list, the shelves and the kept tasks in this order, because tasks never move the other way.
+// A removal searches the list, the retention classes and the kept tasks in this order, because
+// tasks never move the other way.
 const (
 	RemovingListed removalStage = iota
 	RemovingKept
 	RemovingRecords
 	RemovalDone
-	RemovingShelved // follows RemovingListed from the level RetentionByOutcome on
+	RemovingClassEntries // follows RemovingListed from the level RetentionByOutcome on
 )
 
 // Removal is a job of which tasks may remain.
@@ -66,7 +67,7 @@ type Removal struct {
 	Created, Began int64 // all its tasks have ended between these times
 	Stage          removalStage
 	Entry          uint64 // with RemovingListed: number of the next entry of the list
-	Key            string // with RemovingShelved and RemovingKept: the next key
+	Key            string // with RemovingClassEntries and RemovingKept: the next key
 }
 
 func (x *Removal) Record() []byte {
@@ -115,7 +116,7 @@ func (x *Removal) Owns(t *record.Task, level uint64) bool {
 func (x *Removal) LeaveList(level uint64) {
 	x.Stage = RemovingKept
 	if level >= since.RetentionByOutcome {
-		x.Stage, x.Key = RemovingShelved, record.KeySince(x.Created)
+		x.Stage, x.Key = RemovingClassEntries, record.KeySince(x.Created)
 	}
 }
 

@@ -239,18 +239,19 @@ func (f *finishedList) removeFrom(page uint64, kind byte, id string) bool {
 
 // From the level RetentionByOutcome on, the outcome of a task decides which other tasks can displace it:
 //
-//	class                   place                              at its limit
-//	kept failures           a lastingShelf per destination     their senders wait, see kept.go
-//	tasks with Keep         KeepShelf                          submissions with Keep are refused
-//	parked tasks            a FailureShelf for each queue      the oldest of that queue go
-//	other tasks of jobs     the list, and then resultShelf     the oldest of these go
-//	jobs                    jobShelf                           the oldest jobs go
-//	setups of loops         the list, and then setupShelf      further ones expire as usual
-//	all other tasks         the list                           the oldest of the list go
+//	class                   place                                    at its limit
+//	kept failures           a lastingRetentionClass per destination  their senders wait, see kept.go
+//	tasks with Keep         KeepRetentionClass                       submissions with Keep are refused
+//	parked tasks            a FailureRetentionClass for each queue   the oldest of that queue go
+//	other tasks of jobs     the list, and then resultRetentionClass  the oldest of these go
+//	jobs                    jobRetentionClass                        the oldest jobs go
+//	setups of loops         the list, and then setupRetentionClass   further ones expire as usual
+//	all other tasks         the list                                 the oldest of the list go
 //
-// An entry of a shelf costs two records, and an entry of the list almost nothing. So the tasks of jobs begin in the list
-// too, and move to their shelf only if the list displaces them. So do the tasks and jobs that have ended at a lower level.
-// Tasks that got their own retention period at a lower level stay in keptTasks, from which nothing is displaced any more.
+// An entry of a retention class costs two records, and an entry of the list almost nothing. So the
+// tasks of jobs begin in the list too, and move to their class only if the list displaces them. So
+// do the tasks and jobs that have ended at a lower level. Tasks that got their own retention period
+// at a lower level stay in keptTasks, from which nothing is displaced any more.
 
 // Limits of finished tasks from the level RetentionByOutcome on. MaxFinished and MaxFinishedBytes apply separately to the
 // list of finished tasks, to the tasks of jobs, to jobs, and to the failed tasks of each queue.
@@ -302,7 +303,7 @@ func (r *Store) RoomToKeep(o *record.TaskOptions) record.Result {
 	if o == nil || o.Keep == 0 {
 		return record.Result{Code: record.OK}
 	}
-	has, limit := r.Shelves.Total(KeepShelf), r.Limits.Keep
+	has, limit := r.RetentionClasses.Total(KeepRetentionClass), r.Limits.Keep
 	if o.Keep <= briefKeep {
 		limit = limit.plus(Amount{limit.Count / briefShare, limit.Bytes / briefShare})
 	}
@@ -318,12 +319,12 @@ func (r *Store) RoomToKeep(o *record.TaskOptions) record.Result {
 func (r *Store) retainByOutcome(t *record.Task, l record.Listed, at record.Moment) {
 	switch keep := t.Timing().Keep; {
 	case r.Lasts(t, at.Level):
-		r.shelveLasting(t, l, l.At+cmp.Or(keep, record.Retention))
+		r.retainLasting(t, l, l.At+cmp.Or(keep, record.Retention))
 	case keep != 0:
 		r.extendKeepOfJob(t)
-		r.Shelves.Add(Shelved{l, l.At + keep, KeepShelf})
+		r.RetentionClasses.Add(ClassEntry{l, l.At + keep, KeepRetentionClass})
 	case t.Parked():
-		r.shelveFailure(l, t.Options.QueueName(), at)
+		r.retainFailure(l, t.Options.QueueName(), at)
 	case t.Job == "":
 		r.retain(l.Kind, l.ID, l.Size, at)
 	case l.Kind == record.ListedLarge:
@@ -333,12 +334,12 @@ func (r *Store) retainByOutcome(t *record.Task, l record.Listed, at record.Momen
 	}
 }
 
-// shelveFailure keeps a parked task, and displaces older ones if a limit requires it.
-func (r *Store) shelveFailure(l record.Listed, queue string, at record.Moment) {
-	own := r.Shelves.Add(Shelved{l, l.At + record.Retention, r.Shelves.forFailures(queue)})
+// retainFailure keeps a parked task, and displaces older ones if a limit requires it.
+func (r *Store) retainFailure(l record.Listed, queue string, at record.Moment) {
+	own := r.RetentionClasses.Add(ClassEntry{l, l.At + record.Retention, r.RetentionClasses.forFailures(queue)})
 	for range maxExpiredTasks {
 		h := r.crowdedFailures(own)
-		if h == nil || h.Count == 1 { // an empty shelf would forget its cut
+		if h == nil || h.Count == 1 { // an empty retention class would forget its cut
 			return
 		}
 		if oldest := h.head[0]; !r.keepIfLasting(oldest, at) {
@@ -348,15 +349,16 @@ func (r *Store) shelveFailure(l record.Listed, queue string, at record.Moment) {
 	}
 }
 
-// crowdedFailures returns the shelf that must lose a failed task after own has got one, or nil.
-func (r *Store) crowdedFailures(own *Shelf) *Shelf {
-	switch all := r.Shelves.failures; {
+// crowdedFailures returns the retention class that must lose a failed task after own has got one,
+// or nil.
+func (r *Store) crowdedFailures(own *RetentionClass) *RetentionClass {
+	switch all := r.RetentionClasses.failures; {
 	case own.exceeds(r.Limits.Class):
 		return own
 	case all.Count > r.Limits.Failures.Count:
-		return r.Shelves.mostFailures(func(a Amount) uint64 { return a.Count })
+		return r.RetentionClasses.mostFailures(func(a Amount) uint64 { return a.Count })
 	case all.Bytes > r.Limits.Failures.Bytes:
-		return r.Shelves.mostFailures(func(a Amount) uint64 { return a.Bytes })
+		return r.RetentionClasses.mostFailures(func(a Amount) uint64 { return a.Bytes })
 	}
 	return nil
 }
@@ -380,31 +382,32 @@ func (r *Store) extendKeepOfJob(t *record.Task) {
 	}
 }
 
-// shelveJob keeps a finished job. size is that of its record.
-func (r *Store) shelveJob(j *record.Job, size uint64) {
+// retainJobInClass keeps a finished job. size is that of its record.
+func (r *Store) retainJobInClass(j *record.Job, size uint64) {
 	l := record.Listed{Kind: record.ListedJob, At: j.Finished, Size: size, ID: j.ID}
 	if keep := r.keepOfJob(j.ID); keep != 0 {
-		r.Shelves.Add(Shelved{l, l.At + keep, KeepShelf})
+		r.RetentionClasses.Add(ClassEntry{l, l.At + keep, KeepRetentionClass})
 		return
 	}
-	r.Shelves.Add(Shelved{l, l.At + record.Retention, jobShelf})
+	r.RetentionClasses.Add(ClassEntry{l, l.At + record.Retention, jobRetentionClass})
 }
 
-// shelveOldest moves the oldest entry of the list, which is due, to a shelf if it must stay. It reports whether it did.
-func (r *Store) shelveOldest(aged bool, at record.Moment) bool {
+// moveOldestToClass moves the oldest entry of the list, which is due, to a retention class if it
+// must stay. It reports whether it did.
+func (r *Store) moveOldestToClass(aged bool, at record.Moment) bool {
 	f := &r.Finished
 	l := *f.min()
 	result := l.IsResult()
 	switch {
 	case l.Kind == record.ListedJob:
 		f.removeMin()
-		r.shelveJob(r.job(l.ID), l.Size)
+		r.retainJobInClass(r.job(l.ID), l.Size)
 		return true
 	case aged || l.Kind == record.ListedNothing:
 		return false
 	case l.Kind == record.ListedParked:
 		f.removeMin()
-		r.shelveFailure(l, r.task(l.ID).Options.QueueName(), at)
+		r.retainFailure(l, r.task(l.ID).Options.QueueName(), at)
 		return true
 	case f.First < f.outcomesFrom:
 		result = r.task(l.ID).Job != ""
@@ -412,41 +415,42 @@ func (r *Store) shelveOldest(aged bool, at record.Moment) bool {
 	switch {
 	case !result:
 		f.recordCut(&f.CutTasks, l.At)
-	case r.resultsCrowded() && r.Shelves.ByName[resultShelf] == nil: // it is the oldest of too many
+	case r.resultsCrowded() && r.RetentionClasses.ByName[resultRetentionClass] == nil: // it is the oldest of too many
 		f.recordCut(&f.CutResults, l.At)
 	default:
 		f.removeMin()
-		r.Shelves.Add(Shelved{l, l.At + record.Retention, resultShelf})
+		r.RetentionClasses.Add(ClassEntry{l, l.At + record.Retention, resultRetentionClass})
 		return true
 	}
 	return false
 }
 
-// results returns the amount of the tasks of jobs, in the list and on their shelf.
+// results returns the amount of the tasks of jobs, in the list and in their retention class.
 func (r *Store) results() Amount {
-	return r.Finished.results.plus(r.Shelves.Total(resultShelf))
+	return r.Finished.results.plus(r.RetentionClasses.Total(resultRetentionClass))
 }
 
 func (r *Store) resultsCrowded() bool { return r.results().exceeds(r.Limits.Class) }
 
-// nextOffShelf returns an entry of a shelf that has expired or exceeds a limit of jobs, or nil.
-func (r *Store) nextOffShelf(at record.Moment) *Shelved {
-	if e := r.Shelves.First(); e == nil || e.Until <= at.Now {
+// nextToLeaveClass returns an entry of a retention class that has expired or exceeds a limit of
+// jobs, or nil.
+func (r *Store) nextToLeaveClass(at record.Moment) *ClassEntry {
+	if e := r.RetentionClasses.First(); e == nil || e.Until <= at.Now {
 		return e
 	}
-	if h := r.Shelves.ByName[resultShelf]; h != nil && r.resultsCrowded() {
+	if h := r.RetentionClasses.ByName[resultRetentionClass]; h != nil && r.resultsCrowded() {
 		return &h.head[0]
 	}
-	if h := r.Shelves.ByName[jobShelf]; h != nil && h.exceeds(r.Limits.Class) {
+	if h := r.RetentionClasses.ByName[jobRetentionClass]; h != nil && h.exceeds(r.Limits.Class) {
 		return &h.head[0]
 	}
 	return nil
 }
 
-// expireShelved removes entries of the shelves that are due, but no more than most.
-func (r *Store) expireShelved(most int, at record.Moment) {
+// expireClassEntries removes entries of the retention classes that are due, but no more than most.
+func (r *Store) expireClassEntries(most int, at record.Moment) {
 	for range most {
-		e := r.nextOffShelf(at)
+		e := r.nextToLeaveClass(at)
 		if e == nil || at.Paused {
 			return
 		}
@@ -459,25 +463,26 @@ func (r *Store) expireShelved(most int, at record.Moment) {
 	}
 }
 
-// unshelve removes an entry of a shelf with its task or job. It returns false if the next call must remove the rest.
-func (r *Store) unshelve(e Shelved, at record.Moment) bool {
+// unshelve removes an entry of a retention class with its task or job. It returns false if the next
+// call must remove the rest.
+func (r *Store) unshelve(e ClassEntry, at record.Moment) bool {
 	if r.keepIfLasting(e, at) {
 		return true
 	}
 	if e.Kind == record.ListedJob && r.Live.Pipelines.IsHeld(e.ID) {
-		r.Shelves.remove(e)
-		r.Shelves.Add(Shelved{e.Listed, max(e.Until, at.Now) + heldExtension, e.Shelf})
+		r.RetentionClasses.remove(e)
+		r.RetentionClasses.Add(ClassEntry{e.Listed, max(e.Until, at.Now) + heldExtension, e.RetentionClass})
 		return true
 	}
 	if until := r.keepsSetup(&e.Listed, at); until != 0 {
-		r.Shelves.remove(e)
-		r.Shelves.Add(Shelved{e.Listed, until, setupShelf})
+		r.RetentionClasses.remove(e)
+		r.RetentionClasses.Add(ClassEntry{e.Listed, until, setupRetentionClass})
 		return true
 	}
 	if !r.dismiss(&e.Listed, e.Until <= at.Now, at) {
 		return false
 	}
-	r.Shelves.remove(e)
+	r.RetentionClasses.remove(e)
 	return true
 }
 
@@ -493,10 +498,10 @@ func (r *Store) NextExpiry(at record.Moment) int64 {
 			return at.Now
 		}
 	}
-	if r.nextOffShelf(at) != nil {
+	if r.nextToLeaveClass(at) != nil {
 		return at.Now
 	}
-	if e := r.Shelves.First(); e != nil && e.Until != Forever {
+	if e := r.RetentionClasses.First(); e != nil && e.Until != Forever {
 		due = append(due, e.Until)
 	}
 	if len(r.Kept.ByExpiry) > 0 {

@@ -65,9 +65,9 @@ func (r *Store) RemoveListed(x *active.Removal, at record.Moment) (work int) {
 	return work
 }
 
-// RemoveShelved searches some tasks on the shelves, and returns its work.
-func (r *Store) RemoveShelved(x *active.Removal, at record.Moment) (work int) {
-	list := r.Shelves.TasksFrom(x.Key, x.Began, active.KeysPerScan)
+// RemoveClassEntry searches some tasks in the retention classes, and returns its work.
+func (r *Store) RemoveClassEntry(x *active.Removal, at record.Moment) (work int) {
+	list := r.RetentionClasses.TasksFrom(x.Key, x.Began, active.KeysPerScan)
 	for _, e := range list {
 		if work >= active.RemovalWork {
 			return work
@@ -75,7 +75,7 @@ func (r *Store) RemoveShelved(x *active.Removal, at record.Moment) (work int) {
 		x.Key = KeyAfter(&e.Listed)
 		work++
 		if x.Owns(r.task(e.ID), at.Level) {
-			r.Shelves.remove(e)
+			r.RetentionClasses.remove(e)
 			work += r.removeWithJob(e.ID, at)
 		}
 	}

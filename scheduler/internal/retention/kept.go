@@ -13,8 +13,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// keptTasks contains the finished tasks with an extended retention period, and those that have ended with their own
-// period below the level RetentionByOutcome. They are neither in the list of finished tasks nor on a shelf. Each one has a record k/<task>.
+// keptTasks contains the finished tasks with an extended retention period, and those that have
+// ended with their own period below the level RetentionByOutcome. They are neither in the list of
+// finished tasks nor in a retention class. Each one has a record k/<task>.
 type keptTasks struct {
 	rec      record.Records
 	ByID     map[string]*Kept
@@ -138,13 +139,15 @@ func (a *keptTasks) extend(k *Kept, until int64) {
 // Bob must get the money. So from the level LastingFailures on, such a task does not expire if it
 // fails, and no limit displaces it. It is a kept failure until somebody retries or removes it.
 //
-// Kept failures are on disk, on one shelf for each destination: a method of a deployment, a handler,
-// a namespace of cells, or for other subtasks a queue. While a shelf is full, an attempt that
-// submits a further task for its destination is discarded, and waits as for memory (scheduler/memory_backlog.go).
-// So a broken Mail.Send stops the orders that send mail, but no other method or deployment. Tasks
-// that were already accepted can still fail, so a shelf can exceed its limit by one backlog.
+// Kept failures are on disk, in one retention class for each destination: a method of a deployment,
+// a handler, a namespace of cells, or for other subtasks a queue. While a class is full, an attempt
+// that submits a further task for its destination is discarded, and waits as for memory
+// (scheduler/memory_backlog.go). So a broken Mail.Send stops the orders that send mail, but no
+// other method or deployment. Tasks that were already accepted can still fail, so a class can
+// exceed its limit by one backlog.
 //
-// A failure from an earlier level moves to its shelf when it would have expired or been displaced.
+// A failure from an earlier level moves to its retention class when it would have expired or been
+// displaced.
 
 // Limits of kept failures. Once all destinations together have crowdedFactor times as many, the limits
 // of each one sink to 1/crowdedShare. That spares the destinations with a few old failures.
@@ -157,15 +160,16 @@ const (
 )
 
 const (
-	// MaxDestinations is the number of shelves from which further destinations of one kind share a shelf.
+	// MaxDestinations is the number of retention classes from which further destinations of one
+	// kind share a class.
 	MaxDestinations = 1000
-	// maxDestinationBytes limits a name in the name of a shelf.
+	// maxDestinationBytes limits a name in the name of a retention class.
 	maxDestinationBytes = 200
 	// Forever is the expiry of an entry that has none.
 	Forever = math.MaxInt64
 )
 
-func IsLastingShelf(name string) bool { return strings.HasPrefix(name, lastingShelf) }
+func IsLastingRetentionClass(name string) bool { return strings.HasPrefix(name, lastingRetentionClass) }
 
 // Lasts reports whether a finished task is a kept failure. A declined request is an answer even if its
 // sender is gone, and nobody can retry a named timer that its object has replaced.
@@ -179,14 +183,15 @@ func (r *Store) Lasts(t *record.Task, level uint64) bool {
 	return t.Source() != source.Request || t.Failure().Kind != source.Returned
 }
 
-// ShelfOfDestination returns the name of the shelf for the failure of a task. After its first letter,
-// the name has the conditions that select these tasks, as in "method=Mail.Send ns=mail-*".
-func (r *Store) ShelfOfDestination(namespace, method string, o *record.TaskOptions) string {
+// RetentionClassOfDestination returns the name of the retention class for the failure of a task.
+// After its first letter, the name has the conditions that select these tasks, as in
+// "method=Mail.Send ns=mail-*".
+func (r *Store) RetentionClassOfDestination(namespace, method string, o *record.TaskOptions) string {
 	var handler string
 	if o != nil {
 		handler = kinds.HandlerIn(o.Needs)
 	}
-	kind, name, shelves := "queue", o.QueueName(), MaxDestinations
+	kind, name, classes := "queue", o.QueueName(), MaxDestinations
 	switch {
 	case method != "":
 		kind, name = "method", method
@@ -196,28 +201,29 @@ func (r *Store) ShelfOfDestination(namespace, method string, o *record.TaskOptio
 	case handler != "":
 		kind, name = "handler", handler
 	case namespace != "":
-		kind, name, shelves = "ns", namespace, MaxDestinations/2 // a large group must leave shelves to services
+		kind, name, classes = "ns", namespace, MaxDestinations/2 // a large group must leave retention classes to services
 	}
 	name = strings.ToValidUTF8(name[:min(len(name), maxDestinationBytes)], "")
-	own := lastingShelf + kind + "=" + strings.ReplaceAll(name, "/", "_") // a slash ends the name in a key
-	if r.Shelves.ByName[own] == nil && r.Shelves.Destinations >= shelves {
-		return lastingShelf + kind + "=*"
+	own := lastingRetentionClass + kind + "=" + strings.ReplaceAll(name, "/", "_") // a slash ends the name in a key
+	if r.RetentionClasses.ByName[own] == nil && r.RetentionClasses.Destinations >= classes {
+		return lastingRetentionClass + kind + "=*"
 	}
 	return own
 }
 
-// shelveLasting keeps a task for which lasts is true. An object can end its timer or reply at any
+// retainLasting keeps a task for which lasts is true. An object can end its timer or reply at any
 // time, so such an entry is due at the time review.
-func (r *Store) shelveLasting(t *record.Task, l record.Listed, review int64) {
+func (r *Store) retainLasting(t *record.Task, l record.Listed, review int64) {
 	if !t.Source().Bound() {
 		review = Forever
 	}
 	l.Size = t.LastingBytes(l.Size)
-	r.Shelves.Add(Shelved{l, review, r.ShelfOfDestination(t.Namespace, t.Method(), t.Options)})
+	r.RetentionClasses.Add(ClassEntry{l, review, r.RetentionClassOfDestination(t.Namespace, t.Method(), t.Options)})
 }
 
-// keepIfLasting keeps an entry that would leave its shelf if it is a kept failure, and reports whether it did.
-func (r *Store) keepIfLasting(e Shelved, at record.Moment) bool {
+// keepIfLasting keeps an entry that would leave its retention class if it is a kept failure, and
+// reports whether it did.
+func (r *Store) keepIfLasting(e ClassEntry, at record.Moment) bool {
 	if at.Level < since.LastingFailures || e.Kind != record.ListedParked {
 		return false
 	}
@@ -225,27 +231,27 @@ func (r *Store) keepIfLasting(e Shelved, at record.Moment) bool {
 	if t == nil || !r.Lasts(t, at.Level) {
 		return false
 	}
-	r.Shelves.remove(e)
+	r.RetentionClasses.remove(e)
 	e.Until = max(e.Until, at.Now+WantedExtension)
-	if IsLastingShelf(e.Shelf) {
-		r.Shelves.Add(e)
+	if IsLastingRetentionClass(e.RetentionClass) {
+		r.RetentionClasses.Add(e)
 	} else {
-		r.shelveLasting(t, e.Listed, e.Until)
+		r.retainLasting(t, e.Listed, e.Until)
 	}
 	return true
 }
 
-// LastingLimit returns the amount at which the shelf of a destination is full.
+// LastingLimit returns the amount at which the retention class of a destination is full.
 func (r *Store) LastingLimit() Amount {
 	limit := r.Limits.Lasting
-	if r.Shelves.Lasting.reaches(Amount{crowdedFactor * limit.Count, crowdedFactor * limit.Bytes}) {
+	if r.RetentionClasses.Lasting.reaches(Amount{crowdedFactor * limit.Count, crowdedFactor * limit.Bytes}) {
 		return Amount{max(limit.Count/crowdedShare, 1), limit.Bytes / crowdedShare}
 	}
 	return limit
 }
 
-func (r *Store) IsFull(shelf string) bool {
-	return r.Shelves.Total(shelf).reaches(r.LastingLimit())
+func (r *Store) IsFull(class string) bool {
+	return r.RetentionClasses.Total(class).reaches(r.LastingLimit())
 }
 
 // WaitForRepairs returns nil unless a successful report submits a task for a full destination.
@@ -253,7 +259,7 @@ func (r *Store) IsFull(shelf string) bool {
 // A task that has just succeeded can always submit one task for its own destination. That adds nothing,
 // and the healthy series of timers continue. A loop stops at its first failure, so it never waits.
 func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *record.MemoryWait {
-	if len(children) == 0 || !r.Shelves.Lasting.reaches(r.Limits.Lasting) {
+	if len(children) == 0 || !r.RetentionClasses.Lasting.reaches(r.Limits.Lasting) {
 		return nil
 	}
 	if k := t.Link(); k != nil && k.InLoop {
@@ -261,19 +267,19 @@ func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *recor
 	}
 	var own string
 	if t.Parent != "" && t.Job == "" {
-		own = r.ShelfOfDestination(t.Namespace, t.Method(), t.Options)
+		own = r.RetentionClassOfDestination(t.Namespace, t.Method(), t.Options)
 	}
 	for _, c := range children {
 		var method string
 		if c.CallsMethod() {
 			method = kinds.CallIn(c.Body)
 		}
-		switch shelf := r.ShelfOfDestination(c.Namespace, method, c.Options); {
+		switch class := r.RetentionClassOfDestination(c.Namespace, method, c.Options); {
 		case c.Job != "":
-		case shelf == own:
+		case class == own:
 			own = ""
-		case r.IsFull(shelf):
-			return &record.MemoryWait{Backlog: &record.BacklogID{Stock: record.LastingStock, Owner: record.OwnerKey{Work: shelf}}}
+		case r.IsFull(class):
+			return &record.MemoryWait{Backlog: &record.BacklogID{Stock: record.LastingStock, Owner: record.OwnerKey{Work: class}}}
 		}
 	}
 	return nil
@@ -283,8 +289,8 @@ func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *recor
 func (r *Store) LastingUsages() []record.LimitUsage {
 	limit := r.LastingLimit()
 	count, bytes := record.Usage("kept_failures", 0, limit.Count), record.Usage("kept_failure_bytes", 0, limit.Bytes)
-	for _, h := range r.Shelves.ByExpiry {
-		if destination, is := strings.CutPrefix(h.Name, lastingShelf); is {
+	for _, h := range r.RetentionClasses.ByExpiry {
+		if destination, is := strings.CutPrefix(h.Name, lastingRetentionClass); is {
 			count.Add(destination, h.Count)
 			bytes.Add(destination, h.Bytes)
 		}

@@ -51,24 +51,25 @@ func (NoObserver) Removed(string, int64)                   {}
 // eachRecord calls check for the records with a prefix, until a check of this or an earlier call has failed.
 type eachRecord func(prefix string, check func(key string, b []byte) error)
 
-// Check checks that the shelves agree with their totals, and with the finished tasks and jobs.
+// Check checks that the retention classes agree with their totals, and with the finished tasks and
+// jobs.
 func (r *Store) Check(each eachRecord) {
 	found := map[string]Amount{}
 	each(record.ExpiryPrefix, func(key string, b []byte) error {
-		e, err := decodeShelved(key, b)
+		e, err := decodeClassEntry(key, b)
 		switch {
 		case err != nil:
 			return err
 		case key != e.expiryKey() || !bytes.Equal(b, r.rec.Get(e.EndKey())):
 			return errors.New("the entry does not match its key, or its record in the order of ends")
-		case r.Shelves.ByName[e.Shelf] == nil:
+		case r.RetentionClasses.ByName[e.RetentionClass] == nil:
 			return errors.New("the shelf of the entry has no record")
 		}
-		found[e.Shelf] = found[e.Shelf].plus(Amount{1, e.Size})
+		found[e.RetentionClass] = found[e.RetentionClass].plus(Amount{1, e.Size})
 		return r.checkEnd(&e.Listed)
 	})
 	each(record.EndPrefix, func(key string, b []byte) error {
-		e, err := decodeShelved(key, b)
+		e, err := decodeClassEntry(key, b)
 		if err != nil {
 			return err
 		}
@@ -77,9 +78,9 @@ func (r *Store) Check(each eachRecord) {
 		}
 		return nil
 	})
-	each(record.ShelfPrefix, func(key string, _ []byte) error {
-		name := key[len(record.ShelfPrefix):]
-		return checkAmount(r.Shelves.Total(name), found[name])
+	each(record.RetentionClassPrefix, func(key string, _ []byte) error {
+		name := key[len(record.RetentionClassPrefix):]
+		return checkAmount(r.RetentionClasses.Total(name), found[name])
 	})
 	each(JobKeepPrefix, func(key string, b []byte) error {
 		job := key[len(JobKeepPrefix):]
@@ -190,11 +191,11 @@ func (r *Store) Usages(at record.Moment, loopOutput uint64) (list []record.Limit
 		add("kept", Amount{uint64(len(r.Kept.ByID)), r.Kept.Bytes}, Amount{MaxKept, MaxKeptBytes}, true)
 		return list
 	}
-	add("kept", r.Shelves.Total(KeepShelf).plus(Amount{Bytes: loopOutput}), r.Limits.Keep, false)
+	add("kept", r.RetentionClasses.Total(KeepRetentionClass).plus(Amount{Bytes: loopOutput}), r.Limits.Keep, false)
 	add("result", r.results(), r.Limits.Class, true)
-	add("failed", r.Shelves.failures, r.Limits.Failures, true)
+	add("failed", r.RetentionClasses.failures, r.Limits.Failures, true)
 	var fullest Amount
-	for _, h := range r.Shelves.ByExpiry {
+	for _, h := range r.RetentionClasses.ByExpiry {
 		if h.hasFailures() {
 			fullest = Amount{max(fullest.Count, h.Count), max(fullest.Bytes, h.Bytes)}
 		}
@@ -218,7 +219,7 @@ func (p ListPosition) String() string { return fmt.Sprintf("%d.%d.%s", p.Below, 
 // them, or more than look. Only the first look are sure to have no gaps.
 func (r *Store) UnlistedBehind(p ListPosition, look int) (list []record.Listed) {
 	order := func(a, b record.Listed) int { return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.ID, b.ID)) }
-	for _, e := range r.Shelves.TasksBehind(p.Ended, p.ID, min(look, math.MaxInt-1)+1) {
+	for _, e := range r.RetentionClasses.TasksBehind(p.Ended, p.ID, min(look, math.MaxInt-1)+1) {
 		list = append(list, e.Listed)
 	}
 	for _, k := range r.Kept.ByExpiry {
@@ -236,21 +237,21 @@ func (r *Store) UnlistedBehind(p ListPosition, look int) (list []record.Listed) 
 // Finished tasks and jobs are in one of three places:
 //
 //   - In a list, from which the oldest expire first (see finished.go). This is the cheapest place.
-//   - On a shelf, if other tasks must not displace them (see finished.go).
+//   - In a retention class, if other tasks must not displace them (see finished.go).
 //   - Among the kept tasks, after their retention period (see kept.go): a task that is still needed
 //     remains, and so does a task of a long job.
 //
-// A task can move down this order, but never up. Below the level RetentionByOutcome there are no shelves, and tasks
-// with a retention period of their own are kept tasks.
+// A task can move down this order, but never up. Below the level RetentionByOutcome there are no
+// retention classes, and tasks with a retention period of their own are kept tasks.
 type Store struct {
-	rec      record.Records
-	Finished finishedList
-	Shelves  Shelves
-	Kept     keptTasks
-	Parked   parkedTasks
-	Expired  expiredFailures
-	Limits   RetentionLimits
-	Observer Observer // see State.Observe
+	rec              record.Records
+	Finished         finishedList
+	RetentionClasses RetentionClasses
+	Kept             keptTasks
+	Parked           parkedTasks
+	Expired          expiredFailures
+	Limits           RetentionLimits
+	Observer         Observer // see State.Observe
 
 	Live        active.LiveWork
 	Steps       *loops.Store           // only read, see retention.go
@@ -264,25 +265,25 @@ type Store struct {
 
 func NewRetentionStore(rec record.Records, live active.LiveWork, blobs *blobs.Store, checkpoints *blobs.CheckpointList) Store {
 	return Store{
-		rec:         rec,
-		Finished:    finishedList{rec: rec},
-		Shelves:     Shelves{rec: rec, ByName: map[string]*Shelf{}},
-		Kept:        keptTasks{rec: rec, ByID: map[string]*Kept{}},
-		Parked:      parkedTasks{rec: rec, ByQueue: map[string]uint64{}},
-		Expired:     expiredFailures{rec: rec},
-		Limits:      UsualRetentionLimits(),
-		Observer:    NoObserver{},
-		Live:        live,
-		Blobs:       blobs,
-		checkpoints: checkpoints,
-		unfinished:  active.UnfinishedTasks{Rec: rec},
+		rec:              rec,
+		Finished:         finishedList{rec: rec},
+		RetentionClasses: RetentionClasses{rec: rec, ByName: map[string]*RetentionClass{}},
+		Kept:             keptTasks{rec: rec, ByID: map[string]*Kept{}},
+		Parked:           parkedTasks{rec: rec, ByQueue: map[string]uint64{}},
+		Expired:          expiredFailures{rec: rec},
+		Limits:           UsualRetentionLimits(),
+		Observer:         NoObserver{},
+		Live:             live,
+		Blobs:            blobs,
+		checkpoints:      checkpoints,
+		unfinished:       active.UnfinishedTasks{Rec: rec},
 	}
 }
 
 // Settle writes the changed totals and the last page of the list.
 func (r *Store) Settle() {
 	r.Finished.settle()
-	r.Shelves.settle()
+	r.RetentionClasses.settle()
 }
 
 func (r *Store) task(id string) *record.Task { return r.Live.Tasks.Find(id) }
@@ -332,8 +333,8 @@ func (r *Store) RetainJob(j *record.Job, size uint64, at record.Moment) {
 		r.retain(record.ListedJob, j.ID, size, at)
 		return
 	}
-	r.shelveJob(j, size)
-	r.expireShelved(displacedByOne, at)
+	r.retainJobInClass(j, size)
+	r.expireClassEntries(displacedByOne, at)
 }
 
 // displacedByOne is the number of entries that the end of a task or job removes, to limit the work for a log entry.
@@ -344,7 +345,7 @@ func (r *Store) retain(kind byte, id string, size uint64, at record.Moment) {
 	l := &record.Listed{Kind: kind, At: at.Now, Size: size, ID: id}
 	r.Finished.add(l)
 	if l.IsResult() {
-		r.expireShelved(displacedByOne, at)
+		r.expireClassEntries(displacedByOne, at)
 	}
 	for range displacedByOne {
 		if !r.expireOldest(at) {
@@ -369,13 +370,13 @@ func (r *Store) expireOldest(at record.Moment) bool {
 	if !aged && !r.listCrowded() {
 		return false
 	}
-	if at.Level >= since.RetentionByOutcome && r.shelveOldest(aged, at) {
+	if at.Level >= since.RetentionByOutcome && r.moveOldestToClass(aged, at) {
 		return true
 	}
 	if until := r.keepsSetup(f.min(), at); until != 0 {
-		setup := Shelved{*f.min(), until, setupShelf}
+		setup := ClassEntry{*f.min(), until, setupRetentionClass}
 		f.removeMin()
-		r.Shelves.Add(setup)
+		r.RetentionClasses.Add(setup)
 		return true
 	}
 	if !r.dismiss(f.min(), aged, at) {
@@ -385,8 +386,9 @@ func (r *Store) expireOldest(at record.Moment) bool {
 	return true
 }
 
-// dismiss removes the task or job of an entry that leaves the list or a shelf. A task that must remain becomes a kept
-// one. aged means that its retention period is over. dismiss returns false if the next call must remove the rest.
+// dismiss removes the task or job of an entry that leaves the list or a retention class. A task
+// that must remain becomes a kept one. aged means that its retention period is over. dismiss
+// returns false if the next call must remove the rest.
 func (r *Store) dismiss(l *record.Listed, aged bool, at record.Moment) bool {
 	switch {
 	case l.Kind == record.ListedJob:
@@ -490,7 +492,7 @@ func (r *Store) listExpiresByTime(at record.Moment) bool {
 // Expire removes the finished tasks and jobs that are due.
 func (r *Store) Expire(at record.Moment) {
 	r.expireKept(at)
-	r.expireShelved(maxExpiredTasks, at)
+	r.expireClassEntries(maxExpiredTasks, at)
 	for n := 0; r.listExpiresByTime(at) && n < maxExpiredTasks && r.expireOldest(at); n++ {
 	}
 }
@@ -575,9 +577,10 @@ func (r *Store) RemoveRetained(t *record.Task) {
 	r.deleteFinished(t)
 }
 
-// RemoveEntry removes a task or job from its shelf or from the list. kind is ListedTask or ListedJob.
+// RemoveEntry removes a task or job from its retention class or from the list. kind is ListedTask
+// or ListedJob.
 func (r *Store) RemoveEntry(kind byte, id string, ended int64) {
-	if !r.Shelves.Take(kind, id, ended) {
+	if !r.RetentionClasses.Take(kind, id, ended) {
 		r.Finished.remove(kind, id, ended)
 	}
 }
@@ -586,19 +589,19 @@ func (r *Store) RemoveEntry(kind byte, id string, ended int64) {
 // stays for a week, and a loop for months. On the ninth day the setup would reset the variables of a
 // loop that then continues.
 //
-// So from the level RestartedScripts on, a named task of a client moves to the setupShelf instead of
-// expiring, if a later loop has marked its namespace. It must not outlast that loop either: the
-// script would skip the setup, and run all rounds again on their own results. For the same reason, a
-// loop with a generated ID keeps no setup: its script begins a new loop each time.
+// So from the level RestartedScripts on, a named task of a client moves to the setupRetentionClass
+// instead of expiring, if a later loop has marked its namespace. It must not outlast that loop
+// either: the script would skip the setup, and run all rounds again on their own results. For the
+// same reason, a loop with a generated ID keeps no setup: its script begins a new loop each time.
 
-// keepsSetup returns the time until which a due entry stays on the setupShelf, or 0. It is then due
-// again, because its loop can have continued or ended meanwhile.
+// keepsSetup returns the time until which a due entry stays on the setupRetentionClass, or 0. It is
+// then due again, because its loop can have continued or ended meanwhile.
 func (r *Store) keepsSetup(l *record.Listed, at record.Moment) (until int64) {
 	if at.Level < since.RestartedScripts || !r.Steps.HasMarks() || !l.MayBeSetup() {
 		return 0
 	}
 	t := r.task(l.ID)
-	if !t.IsSetup() || r.Shelves.Total(setupShelf).exceeds(r.Limits.Class) {
+	if !t.IsSetup() || r.RetentionClasses.Total(setupRetentionClass).exceeds(r.Limits.Class) {
 		return 0
 	}
 	for _, m := range r.Steps.MarksIn(t.Namespace) {

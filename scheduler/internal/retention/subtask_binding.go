@@ -143,7 +143,7 @@ func (r *Store) keptForObject(t *record.Task, at record.Moment) bool {
 	if at.Level < since.WantedFailures {
 		return false
 	}
-	if t.StallsLoop() || r.Lasts(t, at.Level) { // the same holds for a loop, and for an old kept failure without a shelf
+	if t.StallsLoop() || r.Lasts(t, at.Level) { // the same holds for a loop, and for an old kept failure without a retention class
 		return true
 	}
 	if r.KeptForReply(t) {
