@@ -126,12 +126,13 @@ func (s *State) changeNeedsMemory(c *record.Submit) bool {
 	return slices.ContainsFunc(c.Options.Imports(), func(im record.Import) bool { return im.Written && stays(im.Name) })
 }
 
-// This file has the rules of a full account below the level OwnStocks. Old logs and farms with
-// older nodes need them exactly as they are.
+// This file has the rules of a full account below the level OwnLongLivedMemory. Old logs and farms
+// with older nodes need them exactly as they are.
 //
 // Below the level OwnBacklogs, a full account refuses all new work. Beyond the reserve, a report
 // can then add only one subtask or namespace, unless the next stage is small. The level OwnBacklogs
-// has backlogs, but no stocks: namespaces and delayed tasks get one share, like all other work.
+// has backlogs, but no long-lived memory: namespaces and delayed tasks get one share, like all
+// other work.
 
 // outgrewMemory reports whether a successful report must wait, once the reserve is used up.
 func (s *State) outgrewMemory(t *record.Task, children []*record.Submit, namespaces int) bool {

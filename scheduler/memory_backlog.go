@@ -17,15 +17,15 @@ import (
 // backlog. A backlog is large if it exceeds its equal share of an allowance, so the small ones
 // together need little memory.
 //
-// A stock is memory that a healthy service holds for long: its namespaces, and its sleeping timers.
-// A share would be far too small for that, so a stock can grow to half of the limit. For example,
-// mails fill the account of a shop with 50,000 customers. The farm refuses further mails, but takes
-// a new customer with its timer.
+// Long-lived memory is what a healthy service holds for long: its namespaces, and its sleeping
+// timers. A share would be far too small for that, so long-lived memory can grow to half of the
+// limit. For example, mails fill the account of a shop with 50,000 customers. The farm refuses
+// further mails, but takes a new customer with its timer.
 
 const (
 	allowancePart = 8 // divides the limit to give the allowance
 	leastShares   = 8 // of the allowance, so that the first backlog leaves memory for others
-	stockPart     = 2 // divides the limit to give the size from which a stock is large
+	longLivedPart = 2 // divides the limit to give the size from which long-lived memory is large
 
 	shortLine     = 16  // waiting tasks of a namespace behind which a task can still start now
 	fewCandidates = 256 // the same for the tasks that wait for its workers
@@ -48,22 +48,23 @@ func (s *State) isFarAboveLimit() bool {
 	return s.memoryOfWork() >= limit+2*(limit/reservePart)
 }
 
-// spareIn returns the bytes that a backlog or stock can still take in a full account.
+// spareIn returns the bytes that a backlog or pool of long-lived memory can still take in a full
+// account.
 func (s *State) spareIn(id record.BacklogID) uint64 {
-	share, stock := s.share(), s.memory.Limit.Bytes/stockPart
+	share, longLived := s.share(), s.memory.Limit.Bytes/longLivedPart
 	if s.isFarAboveLimit() {
-		stock = share
+		longLived = share
 	}
-	switch id.Stock {
-	case record.NamespaceStock:
-		return bytesBelow(stock, s.namespaces.Footprint())
-	case record.FailureStock:
-		return bytesBelow(stock, s.retention.Kept.WantedMemory)
+	switch id.LongLived {
+	case record.NamespaceLongLived:
+		return bytesBelow(longLived, s.namespaces.Footprint())
+	case record.FailureLongLived:
+		return bytesBelow(longLived, s.retention.Kept.WantedMemory)
 	}
 	spare := bytesBelow(share, s.memory.Backlogs.Get(id).Bytes)
 	all := s.memory.Backlogs.Get(record.BacklogID{Owner: id.Owner, Depth: record.AllDepths})
 	if due := all.Bytes - all.Sleeping; id.Owner.Delayed && due < share {
-		spare = max(spare, bytesBelow(stock, all.Bytes))
+		spare = max(spare, bytesBelow(longLived, all.Bytes))
 	}
 	return spare
 }
@@ -85,9 +86,10 @@ func (s *State) exceedsShare(used uint64) bool {
 	return s.Level < since.OwnBacklogs || used >= s.share()
 }
 
-// joinsLargeBacklog reports whether a sketched task would add to a large backlog or stock.
+// joinsLargeBacklog reports whether a sketched task would add to a large backlog or pool of
+// long-lived memory.
 func (s *State) joinsLargeBacklog(t *record.Task) bool {
-	if s.Level < since.OwnStocks {
+	if s.Level < since.OwnLongLivedMemory {
 		return s.joinedBacklog(t, false)
 	}
 	_, isLarge := s.largeBacklogOf(t, nil)
@@ -104,9 +106,10 @@ func (s *State) sketchOfRetry(id string) *record.Task {
 	return t
 }
 
-// largeBacklogOf returns the large backlog or stock to which a new task would add. parent can be nil.
+// largeBacklogOf returns the large backlog or pool of long-lived memory to which a new task would
+// add. parent can be nil.
 func (s *State) largeBacklogOf(t, parent *record.Task) (id record.BacklogID, found bool) {
-	id = record.BacklogID{Stock: record.NamespaceStock}
+	id = record.BacklogID{LongLived: record.NamespaceLongLived}
 	if s.spareIn(id) == 0 && slices.ContainsFunc(t.PlaceNames(), s.namespaces.Lacks) {
 		return id, true
 	}
@@ -145,18 +148,19 @@ func (s *State) canStartNow(t *record.Task) bool {
 	return t.Kind != record.Run || s.placement.Flows(d, min(fewCandidates, int(s.share()/record.TaskMemory)+1))
 }
 
-// largeBacklogOfReport returns a large backlog or stock that the success of a task would enlarge.
+// largeBacklogOfReport returns a large backlog or pool of long-lived memory that the success of a
+// task would enlarge.
 //
 // The end of the task pays for one subtask. That is its successor in a series, such as the next
 // tick of a timer. A task that leaves a backlog of two shares pays for any subtask, so that a
 // pipeline can drain. With one share, clients would keep filling the pipeline.
 func (s *State) largeBacklogOfReport(t *record.Task, children []*record.Submit, namespaces int) (id record.BacklogID, found bool) {
 	var large []record.BacklogID
-	if stock := (record.BacklogID{Stock: record.NamespaceStock}); s.spareIn(stock) == 0 {
-		large = slices.Repeat([]record.BacklogID{stock}, namespaces)
+	if longLived := (record.BacklogID{LongLived: record.NamespaceLongLived}); s.spareIn(longLived) == 0 {
+		large = slices.Repeat([]record.BacklogID{longLived}, namespaces)
 	}
 	own, hasSuccessor := s.memory.BacklogOf(t), false
-	failures := record.BacklogID{Stock: record.FailureStock}
+	failures := record.BacklogID{LongLived: record.FailureLongLived}
 	isRepair := t.Timing().RetryID != nil // somebody has retried it
 	for _, c := range children {
 		child := s.deployments.Sketch(c, t, s.moment())
@@ -237,7 +241,7 @@ func (s *State) blameBacklog(token string) string {
 // run again. If an operator cancels the mails, all of them do, one portion each second.
 //
 // The wait also has a time limit, because the next attempt may need less memory, for example after
-// a new deployment. Below the level OwnStocks, only that limit ends it.
+// a new deployment. Below the level OwnLongLivedMemory, only that limit ends it.
 
 const (
 	firstMemoryWait = 10 * record.Second // it doubles with each attempt
@@ -260,7 +264,7 @@ func (s *State) waitOfReport(t *record.Task, c *record.Complete, children []*rec
 	}
 	var id record.BacklogID
 	var mustWait bool
-	if s.Level < since.OwnStocks {
+	if s.Level < since.OwnLongLivedMemory {
 		mustWait = s.outgrewMemory(t, children, namespaces)
 	} else {
 		id, mustWait = s.largeBacklogOfReport(t, s.retention.WithoutMovedTimers(t, children), namespaces)
@@ -289,7 +293,7 @@ func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
 		t.AddCause(cause + s.blameBacklog(t.By))
 	}
 	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
-	if s.Level >= since.OwnStocks {
+	if s.Level >= since.OwnLongLivedMemory {
 		t.MemoryWait = wait
 		s.memory.Waits.Add(t)
 	}
@@ -306,10 +310,10 @@ func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
 // freeFor returns the bytes that reports can now add to a backlog.
 func (s *State) freeFor(id record.BacklogID) uint64 {
 	limit := s.memory.Limit.Bytes
-	if id.Stock == record.LastingStock && s.retention.IsFull(id.Owner.Work) {
+	if id.LongLived == record.LastingLongLived && s.retention.IsFull(id.Owner.Work) {
 		return 0
 	}
-	if id.Stock == record.LastingStock || limit == 0 {
+	if id.LongLived == record.LastingLongLived || limit == 0 {
 		return math.MaxUint64
 	}
 	return max(bytesBelow(limit+limit/reservePart, s.memoryOfWork()), s.spareIn(id))

@@ -148,7 +148,8 @@ func TestTreesFinishInFullMemory(t *testing.T) {
 	}
 }
 
-// The subtasks cannot start yet, so they become a large stock. The other tasks wait, and none fails.
+// The subtasks cannot start yet, so they become a large pool of long-lived memory. The other tasks
+// wait, and none fails.
 func TestSubtasksWaitForMemory(t *testing.T) {
 	const limit, fanOut = 100_000, 4
 	f := newSmallFarm(t, limit, 1)
@@ -171,7 +172,7 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 		if x.State == record.Queued {
 			postponed++
 		}
-		if most := roots + roots/stockPart + fanOut; len(f.state.tasks.ByID) > most {
+		if most := roots + roots/longLivedPart + fanOut; len(f.state.tasks.ByID) > most {
 			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks.ByID), most)
 		}
 	}

@@ -218,7 +218,7 @@ func (s *State) loadLive(live []*record.Task) error {
 		s.placement.SetExact()
 	}
 	s.loadFolding()
-	s.memory.Backlogs.ByDeployment = s.Level >= since.OwnStocks
+	s.memory.Backlogs.ByDeployment = s.Level >= since.OwnLongLivedMemory
 	for _, t := range live {
 		s.memory.Count(t)
 		s.memory.Waits.Add(t)
@@ -504,7 +504,7 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 	if reaches(since.ServedCallers) || reaches(since.RevisedShares) || reaches(since.CommonTurns) {
 		s.beginSides()
 	}
-	if before < since.OwnStocks && s.Level >= since.OwnStocks {
+	if before < since.OwnLongLivedMemory && s.Level >= since.OwnLongLivedMemory {
 		s.memory.Backlogs.SplitByDeployment(s.live.Where((*record.Task).CallsMethod))
 	}
 	if before < since.RetentionByOutcome && s.Level >= since.RetentionByOutcome {

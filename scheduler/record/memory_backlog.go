@@ -20,10 +20,11 @@ type OwnerKey struct {
 	Timers                                   bool // delayed calls of methods
 }
 
-// BacklogID names the tasks of one owner and depth, or a stock without live tasks.
+// BacklogID names the tasks of one owner and depth, or a pool of long-lived memory without live
+// tasks.
 type BacklogID struct {
-	Stock stockKind
-	Owner OwnerKey
+	LongLived longLivedKind
+	Owner     OwnerKey
 	// Depth is Task.Depth up to DeepestBacklog, or AllDepths. If subtasks shared the backlog
 	// of their parents, a large backlog whose tasks each have two would never shrink.
 	Depth uint32
@@ -34,13 +35,13 @@ const (
 	AllDepths      = DeepestBacklog + 1
 )
 
-// stockKind is 0 for live tasks. Records have these numbers.
-type stockKind uint8
+// longLivedKind is 0 for live tasks. Records have these numbers.
+type longLivedKind uint8
 
 const (
-	NamespaceStock stockKind = iota + 1
-	FailureStock             // old failed timers and replies that their objects still want
-	LastingStock             // the kept failures of the retention class in OwnerKey.Work; they are outside the account
+	NamespaceLongLived longLivedKind = iota + 1
+	FailureLongLived                 // old failed timers and replies that their objects still want
+	LastingLongLived                 // the kept failures of the retention class in OwnerKey.Work; they are outside the account
 )
 
 // StartsLate reports whether a task of any source was submitted with a delay or a start time.
@@ -165,7 +166,7 @@ func (w *MemoryWait) append(b []byte) []byte {
 		return b
 	}
 	b = append(b, memoryWaitVersion)
-	b = append(wire.AppendUint(b, w.Bytes), byte(w.Backlog.Stock), byte(w.Backlog.Depth))
+	b = append(wire.AppendUint(b, w.Bytes), byte(w.Backlog.LongLived), byte(w.Backlog.Depth))
 	k := &w.Backlog.Owner
 	for _, text := range []string{k.Queue, k.Work, k.Handler, k.Deployment} {
 		b = wire.AppendString(b, text)
@@ -183,7 +184,7 @@ func readMemoryWait(r *wire.Reader) *MemoryWait {
 	}
 	r.Byte()
 	w := &MemoryWait{Bytes: r.Uint()}
-	w.Backlog = &BacklogID{Stock: stockKind(r.Byte()), Depth: min(uint32(r.Byte()), AllDepths)}
+	w.Backlog = &BacklogID{LongLived: longLivedKind(r.Byte()), Depth: min(uint32(r.Byte()), AllDepths)}
 	w.Backlog.Owner = OwnerKey{Queue: r.String(), Work: r.String(), Handler: r.String(), Deployment: r.String(),
 		NeedsWorker: r.Bool(), InJob: r.Bool(), InNamespace: r.Bool(), Delayed: r.Bool(), Timers: r.Bool()}
 	return w

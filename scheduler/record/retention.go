@@ -106,7 +106,7 @@ func (t *Task) LastingBytes(retained uint64) uint64 {
 }
 
 // AwaitsRepairs reports whether the wait is a result of WaitForRepairs. w can be nil.
-func (w *MemoryWait) AwaitsRepairs() bool { return w != nil && w.Backlog.Stock == LastingStock }
+func (w *MemoryWait) AwaitsRepairs() bool { return w != nil && w.Backlog.LongLived == LastingLongLived }
 
 const (
 	// AwaitedRepairs continues the words "waits for".

@@ -322,9 +322,10 @@ const (
 	SparedTimers = 9
 	// RecordedSteps is the level from which steps have records, and the farm can repeat them. See loops/step.go.
 	RecordedSteps = 9
-	// OwnStocks is the level from which each deployment has its own backlog, stocks have their own
-	// limit, and free memory ends a wait for it. See scheduler/memory_backlog.go and scheduler/memory_backlog.go.
-	OwnStocks = 9
+	// OwnLongLivedMemory is the level from which each deployment has its own backlog, long-lived
+	// memory has its own limit, and free memory ends a wait for it. See scheduler/memory_backlog.go
+	// and scheduler/memory_backlog.go.
+	OwnLongLivedMemory = 9
 	// WeighedChanges is the level from which work budgets count the bytes of namespaces. See
 	// scheduler/budget.go.
 	WeighedChanges = 9

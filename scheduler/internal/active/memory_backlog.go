@@ -47,7 +47,7 @@ type backlogList struct {
 	last         *record.BacklogOwner // the next task mostly has the same; in ByKey only if it has tasks
 	emptied      *record.BacklogOwner // the last one that has left ByKey, to which it often returns soon
 	Number       int                  // of backlogs with at least one task
-	ByDeployment bool                 // the farm has the level OwnStocks
+	ByDeployment bool                 // the farm has the level OwnLongLivedMemory
 }
 
 func (l *backlogList) keyOf(t *record.Task) record.OwnerKey {
@@ -83,7 +83,7 @@ func (l *backlogList) Move(t *record.Task) {
 	}
 }
 
-// SplitByDeployment begins the level OwnStocks.
+// SplitByDeployment begins the level OwnLongLivedMemory.
 func (l *backlogList) SplitByDeployment(calls []*record.Task) {
 	l.ByDeployment = true
 	for _, t := range calls {

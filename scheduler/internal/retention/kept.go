@@ -279,7 +279,7 @@ func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *recor
 		case class == own:
 			own = ""
 		case r.IsFull(class):
-			return &record.MemoryWait{Backlog: &record.BacklogID{Stock: record.LastingStock, Owner: record.OwnerKey{Work: class}}}
+			return &record.MemoryWait{Backlog: &record.BacklogID{LongLived: record.LastingLongLived, Owner: record.OwnerKey{Work: class}}}
 		}
 	}
 	return nil

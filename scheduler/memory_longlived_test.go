@@ -56,7 +56,7 @@ func TestDeadMailWorkerHarmsOnlyItsSenders(t *testing.T) {
 				}
 			}
 		}
-		f.state.Step(&record.RaiseLevel{Level: since.OwnStocks})
+		f.state.Step(&record.RaiseLevel{Level: since.OwnLongLivedMemory})
 	}
 	f.fillWith(callIn("acct-1", crowdTime))
 	if m := f.state.Memory(); m.Used > m.Max*151/100 {
@@ -70,13 +70,13 @@ func TestTimersAreRefusedUnderTheirName(t *testing.T) {
 		if r := f.fillWith(callIn("acct-1", crowdTime)); !strings.Contains(r.Detail, want) {
 			t.Errorf("the refusal lacks %q: %s", want, r.Detail)
 		}
-		f.state.Step(&record.RaiseLevel{Level: since.OwnStocks})
+		f.state.Step(&record.RaiseLevel{Level: since.OwnLongLivedMemory})
 	}
 	f.must(callIn("cart-1", crowdTime))
 }
 
-func TestLargeStockLetsAMessageSetTheNextTimer(t *testing.T) {
-	for _, level := range []uint64{since.OwnBacklogs, since.OwnStocks} {
+func TestLargeLongLivedMemoryLetsAMessageSetTheNextTimer(t *testing.T) {
+	for _, level := range []uint64{since.OwnBacklogs, since.OwnLongLivedMemory} {
 		f := newTwoServices(t)
 		f.state.Step(&record.RaiseLevel{Level: level})
 		f.must(callIn("acct-1", record.Second))
@@ -99,7 +99,7 @@ func TestLargeStockLetsAMessageSetTheNextTimer(t *testing.T) {
 func TestFreeMemoryEndsWaits(t *testing.T) {
 	const deposits = 30
 	f := newTwoServices(t)
-	f.must(&record.RaiseLevel{Level: since.OwnStocks})
+	f.must(&record.RaiseLevel{Level: since.OwnLongLivedMemory})
 	for i := range deposits {
 		f.must(handlerTask(fmt.Sprint("sent", i), "mail"), handlerTask(fmt.Sprint("lost", i), "mail"))
 		f.must(&record.Submit{ID: fmt.Sprint("deposit", i), Kind: record.Run, Options: &record.TaskOptions{Queue: fmt.Sprint("q", i)}})
@@ -139,7 +139,7 @@ func TestFreeMemoryEndsWaits(t *testing.T) {
 // Another backlog keeps the account beyond its reserve.
 func TestEmptyBacklogEndsItsWaits(t *testing.T) {
 	f := newTwoServices(t)
-	f.must(&record.RaiseLevel{Level: since.OwnStocks})
+	f.must(&record.RaiseLevel{Level: since.OwnLongLivedMemory})
 	var cancels []record.Command
 	for i := range 20 {
 		f.must(&record.Submit{ID: fmt.Sprint("t", i), Kind: record.Run})
@@ -159,7 +159,7 @@ func TestEmptyBacklogEndsItsWaits(t *testing.T) {
 
 func TestWantedFailuresLeaveMemoryForTheirRepair(t *testing.T) {
 	s := newBank(t)
-	s.want(record.OK, "", &record.RaiseLevel{Level: since.OwnStocks})
+	s.want(record.OK, "", &record.RaiseLevel{Level: since.OwnLongLivedMemory})
 	s.order(asItIs)
 	s.report("o/1", record.Complete{Status: record.Success})
 	s.report("o/1r", record.Complete{Status: record.Failure, Cause: panicked})
