@@ -140,8 +140,8 @@ func (x *run) countElsewhere(ctx context.Context, cl *tasks.Client, namespace, a
 	return worker, err
 }
 
-// moveCounters drains the holder of each counter until the counter has changed elsewhere. The former
-// holder then takes reads again, and still has the old sum.
+// moveCounters drains the home worker of each counter until the counter has changed elsewhere. The
+// former home worker then takes reads again, and still has the old sum.
 func moveCounters(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	admin := x.load.clients[0]
 	var moves []string

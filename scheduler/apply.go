@@ -168,12 +168,12 @@ func (s *State) Step(c record.Command) record.Result {
 		r = s.purge(c)
 	case *record.Return:
 		s.correctEnd(c)
-		s.holders.FollowReturn(c, s.moment())
+		s.homeWorkers.FollowReturn(c, s.moment())
 		r = s.returnAttempts(c)
 	case *record.WorkerUp:
 		r = s.welcomeWorker(c)
 	case *record.WorkerLost:
-		s.holders.FollowLoss(c, s.moment())
+		s.homeWorkers.FollowLoss(c, s.moment())
 		r = s.loseResumably(c.Worker, func() record.Result { return s.workerLost(c) })
 	case *record.WorkerSilent:
 		r = s.loseResumably(c.Worker, func() record.Result { return s.workerSilent(c) })
@@ -273,7 +273,7 @@ func (s *State) Step(c record.Command) record.Result {
 			row.auditCommand(s, c)
 		}
 		row.reviewPlaces(s, c)
-		s.holders.FollowObstacles(c, s.moment())
+		s.homeWorkers.FollowObstacles(c, s.moment())
 		s.cutter.FollowCommand(c, s.moment())
 		s.slotReservations.FollowCommand(c, s.moment())
 	}

@@ -52,7 +52,7 @@ func (s *State) joinPlacement(t *record.Task) {
 // addCandidate lets a task start as soon as a worker and the limits allow it.
 func (s *State) addCandidate(t *record.Task) {
 	s.placement.Enqueue(&t.Placing, t.Priority, t.Place())
-	s.holders.FollowCandidate(t, s.Level)
+	s.homeWorkers.FollowCandidate(t, s.Level)
 }
 
 // assignReady carries out tasks that need no worker. Then it assigns the others.
@@ -78,10 +78,10 @@ func (s *State) assignCandidates() (barred bool) {
 		}
 		t := next.Owner.(*record.Task)
 		n := s.namespaces.Get(t.Home())
-		prefer := placement.Preference{Holder: s.workers.Holder(n), Alone: t.Suspect(s.Level), Unwanted: t.FailedAttempts().Workers()}
+		prefer := placement.Preference{HomeWorker: s.workers.HomeWorker(n), Alone: t.Suspect(s.Level), Unwanted: t.FailedAttempts().Workers()}
 		prefer.Until = max(t.NeededUntil(s.Clock), s.steps.RoundUntil(t, s.Clock))
 		s.slotReservations.Guide(t, n, &prefer)
-		switch w := s.namespaces.PreferHolder(n, t, s.placement.Take(next, prefer), prefer, s.Level); {
+		switch w := s.namespaces.PreferHomeWorker(n, t, s.placement.Take(next, prefer), prefer, s.Level); {
 		case w == nil:
 			s.slotReservations.SkipCrowd(t)
 		case s.mustHold(t), s.slotReservations.KeepsLimitFrom(t):
@@ -173,9 +173,9 @@ func (s *State) placeNamespace(n *record.Namespace, w *record.Worker) {
 	s.assignMore(n)
 }
 
-// assignMore assigns more tasks of a namespace to its holder. It stops at the limit for tasks
-// in advance, and at a task that has limits, needs no worker, or needs another one. It also
-// stops if another side or owner has the next turn, see deployment_calls.go and job_batch.go.
+// assignMore assigns more tasks of a namespace to its home worker. It stops at the limit for tasks
+// in advance, and at a task that has limits, needs no worker, or needs another one. It also stops
+// if another side or owner has the next turn, see deployment_calls.go and job_batch.go.
 func (s *State) assignMore(n *record.Namespace) {
 	w := s.workers.Get(n.Worker)
 	for n.Running < len(n.Tasks) && n.Running <= w.AheadFor(n.Tasks[0]) && n.Tasks[n.Running].Kind == record.Run {
@@ -403,7 +403,7 @@ func (s *State) clearNamespace(n *record.Namespace, by *record.Task) {
 		s.blocked.MarkChanged(n.Name)
 	}
 	removed := record.Effect{Kind: record.NamespaceRemoved, Namespace: n.Name}
-	if s.Level >= since.RemovingCommits { // nodes compare a hash of their effects, and earlier releases name no holder
+	if s.Level >= since.RemovingCommits { // nodes compare a hash of their effects, and earlier releases name no home worker
 		removed.Worker, removed.Incarnation = n.Worker, n.Incarnation
 	}
 	s.emit(removed)

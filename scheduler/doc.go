@@ -48,7 +48,7 @@
 //	unfolded          the finished tasks whose results wait for an ordered fold
 //	removals          the removed jobs of which tasks may remain
 //	steps             the steps and loops, with their store intervals and loop histories
-//	holders           the workers with working copies, and the tasks that are bound to those that drain
+//	homeWorkers       the workers with working copies, and the tasks that are bound to those that drain
 //	slotReservations  the slots that running loops keep
 //	cutter            the rounds that stopping loops give up
 //	gate              the rules for other work in the groups of running loops
@@ -120,11 +120,11 @@
 //
 // # Namespaces
 //
-// The tasks of a namespace take effect one at a time, in the order of Task.Order. A namespace
-// is placed on one worker, its holder, and each placement has a new epoch. The holder
-// receives several tasks of the namespace at once and runs them one after the other on its
-// own copy. Each Complete names the version from which the attempt started. Step refuses a
-// report that does not continue from the current version.
+// The tasks of a namespace take effect one at a time, in the order of Task.Order. A namespace is
+// placed on one worker, its home worker, and each placement has a new epoch. The home worker
+// receives several tasks of the namespace at once and runs them one after the other on its own
+// copy. Each Complete names the version from which the attempt started. Step refuses a report that
+// does not continue from the current version.
 //
 // The report of a current attempt gets a verdict (report.go), which applyReport carries out.
 //
@@ -160,9 +160,9 @@
 //	openStep            records the loop, after the client has checked its options (tasks/loop_stores.go)
 //	advanceLoop         begins a round when all tasks of the round before have succeeded
 //	beginStoreInterval  opens a store interval, if the loop has an interval and an ordinary round has succeeded
-//	LayOut              gives the members their holders, on the slots that the loop keeps (loops/reservation.go)
+//	LayOut              gives the members their home workers, on the slots that the loop keeps (loops/reservation.go)
 //	createParts         creates the parts, which are assigned like other tasks
-//	placeOnWorkingCopy  keeps a member with a working copy on its holder, even if that drains (loops/drain.go)
+//	placeOnWorkingCopy  keeps a member with a working copy on its home worker, even if that drains (loops/drain.go)
 //	WorkingCopyOf       gives the leader the store interval and the member's count of tasks, for the assignment
 //	judgeReport         checks the report of the worker
 //	lossInReport        compares the store interval and the count in the report with the record

@@ -101,9 +101,9 @@ func HoldsAnchors(s *State, loop string) bool {
 	return x != nil && x.HoldsAnchors(s.Level)
 }
 
-// WaitsForItsHolder reports whether an assigned task continues a working copy, or begins one where
-// its loop has laid it out.
-func WaitsForItsHolder(s *State, t *record.Task) bool {
+// WaitsForItsHomeWorker reports whether an assigned task continues a working copy, or begins one
+// where its loop has laid it out.
+func WaitsForItsHomeWorker(s *State, t *record.Task) bool {
 	x := s.steps.StoreIntervalOf(t)
 	isLaidOut := x != nil && x.SlotReservation.AllocationOn(t.Worker).Usable > 0 && t.Attempt <= namespaces.MaxStays
 	return s.WorkingCopyOf(t).Count > 0 || isLaidOut

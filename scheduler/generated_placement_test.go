@@ -81,8 +81,8 @@ func (b bookings) follow(h *history, e *event) {
 		}
 	}
 	for _, x := range e.effects {
-		waitsOnHolder := x.Kind == Assigned && WaitsForItsHolder(h.s, x.Task) // that worker starts it when it has the resources
-		if x.Kind == Assigned && x.Task.State == Running && !waitsOnHolder {
+		waitsOnHomeWorker := x.Kind == Assigned && WaitsForItsHomeWorker(h.s, x.Task) // that worker starts it when it has the resources
+		if x.Kind == Assigned && x.Task.State == Running && !waitsOnHomeWorker {
 			b.check(h, h.s.Worker(x.Worker), x.Task)
 		}
 	}

@@ -152,7 +152,7 @@ func (s *State) endRound(x *loops.Step) {
 		s.endUncommittedRound(x)
 		return
 	}
-	s.holders.MeasureRound(x, s.moment())
+	s.homeWorkers.MeasureRound(x, s.moment())
 	x.StoreInterval.Shortage.CountRound()
 	p := &x.StoreInterval.Pace
 	p.StopClock(s.Clock, &p.Round, &p.Store) // an ordinary round stores each member too
@@ -332,7 +332,7 @@ func (s *State) considerFastPath(x *loops.Step) {
 	if s.Level < since.FastPathRounds || h.Phase != record.Computing || !mayPay {
 		return
 	}
-	if !s.callsPassFreely(x) || !s.holders.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseDirectMessageFiles(s.workers.List, s.Level) {
+	if !s.callsPassFreely(x) || !s.homeWorkers.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseDirectMessageFiles(s.workers.List, s.Level) {
 		return
 	}
 	s.Order++

@@ -12,8 +12,8 @@ import (
 
 // A simulation rewrites all its state in each round, and nobody waits for the middle rounds. So a
 // loop runs many rounds as a store interval, which is one transaction of its group. The reports of
-// an interval carry messages and votes, but no items. The changes of each member stay on its
-// holder, as a working copy, until a store commits all working copies together. No namespace ever
+// an interval carry messages and votes, but no items. The changes of each member stay on its home
+// worker, as a working copy, until a store commits all working copies together. No namespace ever
 // rolls back.
 //
 //	         beginStoreInterval       BeginStore            the last report          the last delta
@@ -37,7 +37,7 @@ import (
 //	loops/drain.go       workers that leave on purpose
 //	loops/drain.go   commands that wait for a store
 //	loops/drain.go  rounds that such a worker would await in vain
-//	loops/layout.go   the holders of the members, and workers that join
+//	loops/layout.go   the home workers of the members, and workers that join
 //	loop_interval.go  workers that are silent
 //	loops/interval.go      other work in a member
 //	loops/interval.go     the checks of commands and reports
@@ -82,7 +82,7 @@ func (s *State) beginStoreInterval(x *loops.Step) {
 // obstacleToStoreInterval returns the reason why the next round of a loop must not run on working
 // copies.
 func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
-	if cause := s.holders.ThreatTo(x, &s.access, s.moment()); cause != record.NoCause {
+	if cause := s.homeWorkers.ThreatTo(x, &s.access, s.moment()); cause != record.NoCause {
 		return cause
 	}
 	if s.memoryIsFull() {
@@ -92,16 +92,16 @@ func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
 		return record.ByShortage
 	}
 	for _, name := range x.Group {
-		holder := s.holders.Of(name)
+		homeWorker := s.homeWorkers.Of(name)
 		switch {
 		case s.steps.HasOtherWork(x, name, &s.namespaces, &s.deferredTasks):
 			return record.ByOtherWork
 		case s.DeploymentOf(name) != nil:
 			return record.ByDeployment
-		case holder == nil:
-		case x.EndsTooSoon(holder, s.moment()):
+		case homeWorker == nil:
+		case x.EndsTooSoon(homeWorker, s.moment()):
 			return record.ByEndingWorker
-		case s.Level >= since.PlannedEnds && holder.Drain:
+		case s.Level >= since.PlannedEnds && homeWorker.Drain:
 			return record.ByDrainingWorker
 		}
 	}
@@ -113,15 +113,15 @@ func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
 func (s *State) endUncommittedRound(x *loops.Step) {
 	h := &x.StoreInterval
 	if h.IsIn(record.OpeningFastPath) {
-		if s.holders.BeginFastPath(x, &s.access.Tokens, s.Clock) {
+		if s.homeWorkers.BeginFastPath(x, &s.access.Tokens, s.Clock) {
 			s.emit(record.Effect{Kind: record.FastPathBegan})
 		}
 		return
 	}
 	x.Superstep = max(x.Superstep, h.FastPath.Superstep) // the next layout asks whether the round has sent messages
 	h.FastPath = record.FastPath{}
-	s.holders.MeasureRound(x, s.moment())
-	s.holders.JudgeRound(x, h.Pace.Elapsed(s.Clock), s.Level)
+	s.homeWorkers.MeasureRound(x, s.moment())
+	s.homeWorkers.JudgeRound(x, h.Pace.Elapsed(s.Clock), s.Level)
 	h.Pace.StopClock(s.Clock, &h.Pace.Round)
 	cause := h.Wanted
 	if cause == record.NoCause {
@@ -159,7 +159,7 @@ func (s *State) applyToStoreInterval(t *record.Task, c *record.Complete, n *reco
 	switch {
 	case x == nil:
 		return r, false
-	case s.holders.DropSpoilt(x, t, c, v.Checked, s.moment()):
+	case s.homeWorkers.DropSpoilt(x, t, c, v.Checked, s.moment()):
 		return record.Refuse(record.Stale, "the stretch of task %s is lost", t.ID), true
 	case x.IsStoreTask(t):
 		s.acceptStore(x, t, c)
@@ -187,26 +187,26 @@ func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Compl
 	}
 }
 
-// placeOnWorkingCopy assigns the first task of a namespace with a working copy to the holder. If
-// that worker cannot take it, the store interval is lost, and the result is false.
+// placeOnWorkingCopy assigns the first task of a namespace with a working copy to the home worker.
+// If that worker cannot take it, the store interval is lost, and the result is false.
 func (s *State) placeOnWorkingCopy(n *record.Namespace, t *record.Task) bool {
-	holder := s.workers.Holder(n)
-	if s.Level >= since.RequestedStores && holder != nil && holder.Exclusive { // its suspect must end first
+	homeWorker := s.workers.HomeWorker(n)
+	if s.Level >= since.RequestedStores && homeWorker != nil && homeWorker.Exclusive { // its suspect must end first
 		s.skip(t)
 		return true
 	}
-	if s.holders.TakesNextTask(t, s.moment()) && s.mayReceiveInputs(holder.Owner.(*record.Worker), t) {
+	if s.homeWorkers.TakesNextTask(t, s.moment()) && s.mayReceiveInputs(homeWorker.Owner.(*record.Worker), t) {
 		s.assignMore(n)
 		return true
 	}
-	s.steps.LoseStoreInterval(s.steps.StoreIntervalOf(t), loops.DescribeLostHolder(n.Name), s.Clock)
+	s.steps.LoseStoreInterval(s.steps.StoreIntervalOf(t), loops.DescribeLostHomeWorker(n.Name), s.Clock)
 	s.skip(t)
 	return false
 }
 
 // WorkingCopyOf returns the working copy of a running task. It is zero for most tasks.
 func (s *State) WorkingCopyOf(t *record.Task) (d record.WorkingCopy) {
-	d.NonLoopSlots, d.StoreIntervalSlots = s.holders.Allowance(t)
+	d.NonLoopSlots, d.StoreIntervalSlots = s.homeWorkers.Allowance(t)
 	x := s.steps.Of(t)
 	if x == nil || !x.Has(t.Namespace) {
 		return d
@@ -233,9 +233,9 @@ func (s *State) WorkingCopyOf(t *record.Task) (d record.WorkingCopy) {
 	return d
 }
 
-// WorkingCopyHolder returns the worker whose working copy of a namespace belongs to a store
+// WorkingCopyHomeWorker returns the worker whose working copy of a namespace belongs to a store
 // interval. It returns "" if that interval is not open.
-func (s *State) WorkingCopyHolder(namespace string, interval uint64) string {
+func (s *State) WorkingCopyHomeWorker(namespace string, interval uint64) string {
 	x := s.steps.Members[namespace]
 	if x == nil || x.StoreInterval.Number != interval {
 		return ""
@@ -424,11 +424,11 @@ func (s *State) conflict(t *record.Task, a *record.Access) string {
 // assignBound assigns the bound candidates that can start. It reports whether it has lost a store
 // interval.
 func (s *State) assignBound() (hasLost bool) {
-	for _, t := range s.holders.TakeBound(s.Level) {
-		farmAllows := s.assignsTasks() || (s.holders.PassesFullDisks(s.Level) && !s.pause.on)
-		queueAllows := s.placement.IsWithinLimits(&t.Placing) || s.holders.PassesQueue(t, s.Level)
+	for _, t := range s.homeWorkers.TakeBound(s.Level) {
+		farmAllows := s.assignsTasks() || (s.homeWorkers.PassesFullDisks(s.Level) && !s.pause.on)
+		queueAllows := s.placement.IsWithinLimits(&t.Placing) || s.homeWorkers.PassesQueue(t, s.Level)
 		if !farmAllows || !queueAllows || s.mustHold(t) {
-			s.holders.FollowCandidate(t, s.Level)
+			s.homeWorkers.FollowCandidate(t, s.Level)
 			continue
 		}
 		s.placement.Dequeue(&t.Placing)
@@ -446,8 +446,8 @@ func (s *State) UnstoredWorkingCopies(w *record.Worker) (count int) {
 		return 0
 	}
 	for _, x := range s.steps.Loops {
-		if !s.holders.IsHeldByPause(x, s.Level) {
-			count += s.holders.WorkingCopiesOn(x, w)
+		if !s.homeWorkers.IsHeldByPause(x, s.Level) {
+			count += s.homeWorkers.WorkingCopiesOn(x, w)
 		}
 	}
 	return count
@@ -455,7 +455,7 @@ func (s *State) UnstoredWorkingCopies(w *record.Worker) (count int) {
 
 // StoresBefore returns the stores that must precede a command. nil stands for the stop of a node.
 func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
-	concerns := s.holders.ConcernOf(c, &s.access.Tokens)
+	concerns := s.homeWorkers.ConcernOf(c, &s.access.Tokens)
 	if s.Level < since.RequestedStores || concerns == nil {
 		return n
 	}
@@ -464,7 +464,7 @@ func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
 			continue
 		}
 		n.Loops = append(n.Loops, x.ID)
-		if !n.HasRounds && s.holders.CanStillStore(x) {
+		if !n.HasRounds && s.homeWorkers.CanStillStore(x) {
 			n.Awaited, n.Storing = x.ID, x.StoreInterval.Phase == record.Storing
 			n.HasRounds = x.HasUnstoredRounds() || x.StoreInterval.IsIn(record.OnFastPath) // the log lags behind a fast-path run
 		}
@@ -473,8 +473,8 @@ func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
 }
 
 // revokeStoreInterval takes the working copies of a lost store interval from their workers. Each
-// member gets a new epoch with its next task. A holder that has reported its working copy has a
-// version that will get other content.
+// member gets a new epoch with its next task. A home worker that has reported its working copy has
+// a version that will get other content.
 func (s *State) revokeStoreInterval(x *loops.Step) {
 	x.StoreInterval.Enter(record.Discarding)
 	if p := &x.StoreInterval.FastPath; p.Phase != record.NoFastPath {
@@ -542,7 +542,7 @@ func (s *State) StoreIntervalsOn(w *record.Worker) map[string]int64 {
 	}
 	began := map[string]int64{}
 	for _, x := range s.steps.Loops {
-		if s.holders.WorkingCopiesOn(x, w) > 0 {
+		if s.homeWorkers.WorkingCopiesOn(x, w) > 0 {
 			began[x.ID] = x.StoreInterval.Began
 		}
 	}

@@ -297,12 +297,12 @@ func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
 		t.MemoryWait = wait
 		s.memory.Waits.Add(t)
 	}
-	if s.Level >= since.NamedDiscards && s.steps.HasWorkingCopy(t) { // the working copy goes with the holder's copy
+	if s.Level >= since.NamedDiscards && s.steps.HasWorkingCopy(t) { // the working copy goes with the home worker's copy
 		s.steps.LoseStoreInterval(s.steps.StoreIntervalOf(t), "the farm's memory was too full for the messages of namespace "+t.Namespace, s.Clock)
 	}
 	t.Ready = s.Clock
 	s.requeueWithSuccessors(t)
-	if n := s.namespaces.Get(t.Home()); n != nil { // the holder's copy has the change
+	if n := s.namespaces.Get(t.Home()); n != nil { // the home worker's copy has the change
 		s.revokeNamespace(n)
 	}
 }

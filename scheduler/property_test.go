@@ -238,11 +238,11 @@ func checkLive(s *State) error {
 func (h *history) checkNamespaces(s *State) error {
 	for name, n := range s.namespaces.ByName {
 		for i, t := range n.Tasks {
-			onHolder := t.State == record.Running && !t.IsTransaction()
-			if onHolder != (i < n.Running) || i > 0 && n.Tasks[i-1].HoldsPlaces() == t.HoldsPlaces() && n.Tasks[i-1].Order >= t.Order {
+			onHomeWorker := t.State == record.Running && !t.IsTransaction()
+			if onHomeWorker != (i < n.Running) || i > 0 && n.Tasks[i-1].HoldsPlaces() == t.HoldsPlaces() && n.Tasks[i-1].Order >= t.Order {
 				return fmt.Errorf("namespace %s: its queue is wrong at %d", name, i)
 			}
-			if onHolder && (t.Worker != n.Worker || t.Incarnation != n.Incarnation || t.Epoch != n.Epoch) {
+			if onHomeWorker && (t.Worker != n.Worker || t.Incarnation != n.Incarnation || t.Epoch != n.Epoch) {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}

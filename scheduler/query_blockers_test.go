@@ -22,8 +22,9 @@ func (l *lab) joinWorker(id string) {
 	l.do(&record.WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: 1, Offer: offer, Has: []string{"level:9"}})
 }
 
-// waitOnHolder lets the second round of a loop with a large namespace wait on w, behind a job that only w can run.
-func (l *lab) waitOnHolder(ofLoop, ofJob record.TaskOptions) {
+// waitOnHomeWorker lets the second round of a loop with a large namespace wait on w, behind a job
+// that only w can run.
+func (l *lab) waitOnHomeWorker(ofLoop, ofJob record.TaskOptions) {
 	large := record.Delta{Put: []record.Item{{Key: "v/x", Value: make([]byte, 400<<10)}}}
 	l.do(&record.Submit{ID: "set", Namespace: "l0", Kind: record.Patch, Body: large.Encode()})
 	l.loop("l", 1, 3, ofLoop)
@@ -113,17 +114,17 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 		limited: "round 1 waits for queue q, 1 of at most 1 run",
 	}, {
 		name: "the slot of its holder", level: below, slots: 1,
-		submit:  func(l *lab) { l.waitOnHolder(plain, plain) },
+		submit:  func(l *lab) { l.waitOnHomeWorker(plain, plain) },
 		want:    "round 2 waits for worker w, which runs job b",
 		limited: "round 2 waits for worker w, which runs another job",
 	}, {
 		name: "the CPUs of its holder", level: below, slots: 2,
-		submit:  func(l *lab) { l.waitOnHolder(cpus(1), cpus(2)) },
+		submit:  func(l *lab) { l.waitOnHomeWorker(cpus(1), cpus(2)) },
 		want:    "round 2 waits for worker w, which runs job b",
 		limited: "round 2 waits for worker w, which runs another job",
 	}, {
 		name: "a holder with room", level: below, slots: 2,
-		submit: func(l *lab) { l.waitOnHolder(cpus(1), cpus(1)) },
+		submit: func(l *lab) { l.waitOnHomeWorker(cpus(1), cpus(1)) },
 	}} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLab(t, c.level, c.slots)
@@ -145,7 +146,7 @@ func TestRoundNamesTheWorkInItsWay(t *testing.T) {
 
 func TestAssignedTaskNamesTheWorkInItsWay(t *testing.T) {
 	l := newLab(t, since.CommonTurns-1, 1)
-	l.waitOnHolder(record.TaskOptions{}, record.TaskOptions{})
+	l.waitOnHomeWorker(record.TaskOptions{}, record.TaskOptions{})
 	reasons, late := l.state.WaitReasons(), l.state.Clock+notableWait
 	if got, want := reasons.OfTask(l.state.Head("l0"), nil, late), "worker w, which runs job b"; got != want {
 		t.Errorf("got %q, want %q", got, want)

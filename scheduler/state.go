@@ -72,7 +72,7 @@ type State struct {
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
 	steps            loops.Store
-	holders          loops.WorkingCopyHolders
+	homeWorkers      loops.WorkingCopyHomes
 	slotReservations loops.SlotReservations
 	cutter           loops.RoundCutter
 	deferredTasks    loops.DeferredTasks
@@ -269,10 +269,10 @@ func emptyState(rec record.Records) *State {
 	s.retention.Steps, s.retention.Deployments = &s.steps, &s.deployments
 	s.steps.Steered = map[string]*loops.Step{}
 	s.gate = loops.GroupGate{Steps: &s.steps, Namespaces: &s.namespaces, DeferredTasks: &s.deferredTasks, Blocked: &s.blocked, Live: &s.live}
-	s.holders = loops.WorkingCopyHolders{Steps: &s.steps, Workers: &s.workers, Namespaces: &s.namespaces, Tasks: s.tasks, Full: &s.full}
-	s.slotReservations = loops.SlotReservations{WorkingCopyHolders: &s.holders, Placement: p, Tokens: &s.access.Tokens, Health: &s.health,
+	s.homeWorkers = loops.WorkingCopyHomes{Steps: &s.steps, Workers: &s.workers, Namespaces: &s.namespaces, Tasks: s.tasks, Full: &s.full}
+	s.slotReservations = loops.SlotReservations{WorkingCopyHomes: &s.homeWorkers, Placement: p, Tokens: &s.access.Tokens, Health: &s.health,
 		Deployments: &s.deployments, Counters: &s.Counters}
-	s.cutter = loops.RoundCutter{WorkingCopyHolders: &s.holders, Live: &s.live, Checkpoints: &s.checkpoints, Counters: &s.Counters}
+	s.cutter = loops.RoundCutter{WorkingCopyHomes: &s.homeWorkers, Live: &s.live, Checkpoints: &s.checkpoints, Counters: &s.Counters}
 	s.ledgers = receipts.Book{Store: ledger.NewStore(rec), Rec: rec, Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
 		Live: &s.live, Deployments: &s.deployments, Account: &s.memory, Gate: &s.gate, Counters: &s.Counters}
 	s.Level = record.FirstLevel

@@ -26,7 +26,7 @@ func (s *State) advanceStep(x *loops.Step) {
 	if s.steps.Open[x.ID] != x {
 		return
 	}
-	defer s.holders.CountFastPathMembers(x)
+	defer s.homeWorkers.CountFastPathMembers(x)
 	if x.StoreInterval.Phase == record.Lost {
 		s.revokeStoreInterval(x)
 	}
@@ -92,7 +92,7 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 		if x.IsLoop() {
 			x.LendOptions(t, s.Level)
 			x.FollowMessage(t, s.Level)
-			s.holders.StoreBeforePausedMessage(x, t, s.Level)
+			s.homeWorkers.StoreBeforePausedMessage(x, t, s.Level)
 			x.CountFastPathSupersteps(t, parent)
 			s.deferredTasks.KeepOrderOfSending(t, &s.steps)
 		}

@@ -286,7 +286,7 @@ func (s *State) FastPaths(now int64) (list []record.FastPathInfo) {
 			v.Last, v.Until, v.Stops = x.LastOfStoreInterval(), h.DueAt(), x.StopsAfterRound() || x.Cut.IsOrdered()
 			v.EndsWithRound = v.Stops || s.obstacleToStoreInterval(x) != record.NoCause
 			v.EndsWithSuperstep = !s.callsPassFreely(x)
-			s.holders.JudgeFastPath(x, &v, at)
+			s.homeWorkers.JudgeFastPath(x, &v, at)
 		}
 		list = append(list, v)
 	}

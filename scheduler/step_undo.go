@@ -63,7 +63,7 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 	case c.Change == record.SealStep || c.Change == record.StopStep || isInterruption:
 		return record.Result{Code: record.OK}
 	case isCut:
-		return s.holders.CutAllowed(x)
+		return s.homeWorkers.CutAllowed(x)
 	}
 	if r := x.OtherEndAllowed(c, s.Level); r.Code != record.OK {
 		return r

@@ -292,7 +292,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: []string{"c0"}, Queues: []string{"*"}}}
 	tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
 	s.state.Worker("w").By = "t"
-	if s.state.holders.CanUseFastPath(x, tokens) || s.state.holders.BeginFastPath(x, tokens, s.now) || x.StoreInterval.Phase != record.Lost {
+	if s.state.homeWorkers.CanUseFastPath(x, tokens) || s.state.homeWorkers.BeginFastPath(x, tokens, s.now) || x.StoreInterval.Phase != record.Lost {
 		t.Error("the sprint begins")
 	}
 	s.state.Worker("w").By = ""

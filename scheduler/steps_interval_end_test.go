@@ -91,7 +91,7 @@ func (s *storeIntervalScene) runRoundIn(took int64) {
 	s.runUntil(func(x *record.StepInfo) bool { return x.RunningRound > round || x.Storing })
 }
 
-func TestDrainOfAHolder(t *testing.T) {
+func TestDrainOfAHomeWorker(t *testing.T) {
 	forEachCase(t, map[string]record.Command{
 		"by itself":      &record.DrainWorker{Worker: "w", Drain: true},
 		"by an operator": &record.OrderWorker{Worker: "w", Order: record.OrderDrain},
@@ -144,7 +144,7 @@ func TestLoopWithoutAWorkerAsksForNoUpgrade(t *testing.T) {
 	})
 }
 
-func TestHoldersLeaveTogether(t *testing.T) {
+func TestHomeWorkersLeaveTogether(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()
 		workers := []string{"w", "x", "y"}
@@ -165,7 +165,7 @@ func TestHoldersLeaveTogether(t *testing.T) {
 	})
 }
 
-func TestHoldersLeaveOneAfterAnother(t *testing.T) {
+func TestHomeWorkersLeaveOneAfterAnother(t *testing.T) {
 	onPlannedEnds(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()
 		s.do(intervalLoop(30, false))

@@ -102,7 +102,7 @@ func TestLostStoreIntervalIsDroppedInPortions(t *testing.T) {
 }
 
 // A member without variables exists only from its first part of the store interval on, unless a
-// layout gives it a holder. A queue with a limit has no layout.
+// layout gives it a home worker. A queue with a limit has no layout.
 func TestLossBeforeAMemberExists(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		loop := intervalLoop(9, false)

@@ -38,7 +38,7 @@ func TestLastWorkerLeavesInTheFirstRoundOfAStoreInterval(t *testing.T) {
 	}
 }
 
-func TestDrainEndsWhenAnotherHolderIsLost(t *testing.T) {
+func TestDrainEndsWhenAnotherHomeWorkerIsLost(t *testing.T) {
 	onPlannedEnds(t, func(t *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()
 		s.drain("w")

@@ -72,8 +72,8 @@ func TestJoiningWorkersGetMembers(t *testing.T) {
 
 func TestWorkerThatCannotHelpCausesNoStore(t *testing.T) {
 	type row struct {
-		holder func(*record.WorkerUp)
-		event  func(*storeIntervalScene)
+		homeWorker func(*record.WorkerUp)
+		event      func(*storeIntervalScene)
 	}
 	joinAnd := func(c record.Command) func(*storeIntervalScene) {
 		return func(s *storeIntervalScene) {
@@ -91,7 +91,7 @@ func TestWorkerThatCannotHelpCausesNoStore(t *testing.T) {
 		"it is busy":            {asANode, joinAnd(&record.Submit{ID: "long", Kind: record.Run})},
 		"the queue has a limit": {asANode, joinAnd(&record.SetQueue{Name: record.DefaultQueue, Concurrency: new(uint32(1))})},
 	}, func(_ *testing.T, s *storeIntervalScene, x row) {
-		s.beginCrowded(x.holder, nil)
+		s.beginCrowded(x.homeWorker, nil)
 		x.event(s)
 		s.waitAsShortRounds(loops.SpreadAfter)
 		s.runToRound(8)

@@ -323,12 +323,12 @@ func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) 
 	return rounds, slots
 }
 
-// layout returns the last character of the holder of each member of the loop "l".
+// layout returns the last character of the home worker of each member of the loop "l".
 func (f *sharedFarm) layout() string {
 	var b strings.Builder
 	for _, name := range f.state.steps.Open["l"].Group {
-		holder := f.state.Namespace(name).Worker
-		b.WriteString(holder[len(holder)-1:])
+		homeWorker := f.state.Namespace(name).Worker
+		b.WriteString(homeWorker[len(homeWorker)-1:])
 	}
 	return b.String()
 }

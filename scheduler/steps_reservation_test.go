@@ -566,7 +566,7 @@ func TestStoreIntervalKeepsNoSlotThatWouldNotHelp(t *testing.T) {
 	f.wantKept(3)
 }
 
-func TestMemberLeavesAHolderThatKeepsReturningIt(t *testing.T) {
+func TestMemberLeavesAHomeWorkerThatKeepsReturningIt(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 1, 1)
 	f.openLoop("l", simulation{members: 3, every: hour}, 0)
 	f.run(110 * millisecond) // the store interval has just begun

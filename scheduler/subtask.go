@@ -118,20 +118,20 @@ func (b *batch) childAllowed(t *record.Task, c *record.Submit) record.Result {
 	if r := s.staysConfined(t, c); r.Code != record.OK {
 		return r
 	}
-	holder, isChosen := s.Task(c.ID), record.ValidID(c.ID, s.Level)
-	hold := s.retention.HoldOf(holder, s.Level)
+	homeWorker, isChosen := s.Task(c.ID), record.ValidID(c.ID, s.Level)
+	hold := s.retention.HoldOf(homeWorker, s.Level)
 	if isChosen && hold == record.Yielding {
-		holder = nil
+		homeWorker = nil
 	}
-	switch there := holder != nil; {
+	switch there := homeWorker != nil; {
 	case c.Kind != record.Run:
 		return record.Refuse(record.Invalid, "a task can submit cells and calls only")
 	case b.has(c.ID) && !isChosen:
 		return record.Refuse(record.Invalid, "the id %s is derived twice", c.ID)
 	case isChosen && hold == record.Refusing:
-		return keptByJob(holder)
+		return keptByJob(homeWorker)
 	case (there || b.has(c.ID)) && isChosen:
-		return sameWork(&s.deployments, c, holder, b, s.Level)
+		return sameWork(&s.deployments, c, homeWorker, b, s.Level)
 	case there: // with a derived ID, the existing task does different work
 		return record.Refuse(record.Conflict, "there is a task %s, of an earlier task %s", c.ID, t.ID)
 	case s.steps.HasOpenLoop(c.ID):
@@ -352,7 +352,7 @@ func (s *State) removeOwnNamespace(t *record.Task) {
 	if n == nil { // it has never had an item, and no task waits there
 		return
 	}
-	for n.Running > 0 { // they build on the holder's copy
+	for n.Running > 0 { // they build on the home worker's copy
 		s.revoke(n.Tasks[n.Running-1])
 	}
 	s.clearNamespace(n, t)

@@ -56,7 +56,7 @@ func (s *State) workerUp(c *record.WorkerUp) record.Result {
 		s.health.SetHost(w, c.Host)
 	}
 	s.offerWholeLifetime(w)
-	s.holders.CountReturnedFastPathMembers(w)
+	s.homeWorkers.CountReturnedFastPathMembers(w)
 	return record.Result{Code: record.OK}
 }
 

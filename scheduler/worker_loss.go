@@ -22,7 +22,7 @@ import (
 // intervals.
 func (s *State) Awaited(w *record.Worker) []record.AwaitedAttempt {
 	hasEnded := func(a record.AwaitedAttempt) bool {
-		return s.tasks.AttemptOn(w, a.AttemptRef) == nil && !s.holders.NamesStoreIntervalOn(a, w, s.Level)
+		return s.tasks.AttemptOn(w, a.AttemptRef) == nil && !s.homeWorkers.NamesStoreIntervalOn(a, w, s.Level)
 	}
 	return slices.DeleteFunc(slices.Clone(w.Awaited), hasEnded)
 }
@@ -41,7 +41,7 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 		if t := s.tasks.AttemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.Follows(t) {
 			kept[t] = true
 			w.Awaited = append(w.Awaited, a)
-		} else if s.holders.NamesStoreIntervalOn(a, w, s.Level) {
+		} else if s.homeWorkers.NamesStoreIntervalOn(a, w, s.Level) {
 			w.Awaited = append(w.Awaited, a)
 			s.workers.MayBind = true
 		}

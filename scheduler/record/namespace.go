@@ -14,7 +14,7 @@ type Namespace struct {
 	Name         string
 	Version      uint64 // number of committed changes
 	Epoch        uint64 // of the current placement; no other placement has the same
-	Worker       string // last holder, or empty; that incarnation may have been lost since
+	Worker       string // last home worker, or empty; that incarnation may have been lost since
 	Incarnation  uint64
 	Items        uint64
 	Bytes        uint64 // of keys and values
@@ -24,12 +24,12 @@ type Namespace struct {
 	Changed      int64
 
 	Tasks   []*Task // the line, see scheduler/assign.go
-	Running int     // tasks that run on the holder, which excludes transactions
+	Running int     // tasks that run on the home worker, which excludes transactions
 	Delayed int32   // tasks that wait for their time or for other tasks; they are not in tasks
 	awaited int32   // calls in the line for which a client waits, see scheduler/deployment_calls.go
 
-	CountedOn    *HolderKey // its key in Store.LargeOn, or nil
-	CountedTasks int32      // length of the line in Store.Usage
+	CountedOn    *HomeWorkerKey // its key in Store.LargeOn, or nil
+	CountedTasks int32          // length of the line in Store.Usage
 	Dirty        bool
 	Gone         bool
 	HasUndoLog   bool // see namespaces/step_undo.go
@@ -169,13 +169,13 @@ func (n *Namespace) Size() NamespaceSize {
 	return NamespaceSize{n.Items, n.Bytes, n.Bytes - n.ChunkedBytes}
 }
 
-// HolderKey names an incarnation of a worker. The zero value is no worker.
-type HolderKey struct {
+// HomeWorkerKey names an incarnation of a worker. The zero value is no worker.
+type HomeWorkerKey struct {
 	Worker      string
 	Incarnation uint64
 }
 
-func (w *Worker) HolderKey() HolderKey { return HolderKey{w.ID, w.Incarnation} }
+func (w *Worker) HomeWorkerKey() HomeWorkerKey { return HomeWorkerKey{w.ID, w.Incarnation} }
 
 // EarlyWorkers is an entry of Sharing.Barred that no token has as its ID. It keeps the task from the workers
 // of releases without the level LargeVariables.

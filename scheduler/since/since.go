@@ -214,7 +214,8 @@ const (
 	AllocationLabels = 6
 	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.
 	LargeMessages = 6
-	// StayingNamespaces is the level from which the tasks of a large namespace wait for its holder. See namespaces/holder.go.
+	// StayingNamespaces is the level from which the tasks of a large namespace wait for its home
+	// worker. See namespaces/holder.go.
 	StayingNamespaces = 6
 	// LargeVariables is the level from which MaxValueBytes and MaxDeltaBytes apply, and from which workers of earlier
 	// releases get no namespace with a variable above EarlyVariableBytes.
@@ -246,9 +247,9 @@ const (
 	// CountedMemory is the level from which the account of memory can have a limit, and from which a farm can have
 	// MaxNamespaces. See scheduler/memory.go.
 	CountedMemory = 7
-	// LastingHolders is the level from which the loss of a worker leaves its idle namespaces as they are. See
-	// namespaces/holder.go.
-	LastingHolders = 7
+	// LastingHomeWorkers is the level from which the loss of a worker leaves its idle namespaces as
+	// they are. See namespaces/holder.go.
+	LastingHomeWorkers = 7
 	// ThriftyAllocations is the level from which a returned task looks for a worker with more time than it has needed, and from which
 	// machinePause applies. See scheduler/assign.go and scheduler/submit.go.
 	ThriftyAllocations = 7

@@ -111,11 +111,11 @@ var endReasons = []endReason{byLeader, byLongCall, byCrossing, bySwallowing, byB
 
 // modelFarm is a leader with its workers and their executors.
 type modelFarm struct {
-	t       *testing.T
-	random  *rand.Rand
-	seed    uint64
-	workers []*fastPathWorker
-	holders []*fastPathWorker // by position
+	t           *testing.T
+	random      *rand.Rand
+	seed        uint64
+	workers     []*fastPathWorker
+	homeWorkers []*fastPathWorker // by position
 
 	endsAt superstep.Place
 	reason endReason
@@ -144,7 +144,7 @@ func newModelFarm(t *testing.T, seed uint64, size int) *modelFarm {
 			f.workers = append(f.workers, byNumber[n])
 		}
 		byNumber[n].members = append(byNumber[n].members, position)
-		f.holders = append(f.holders, byNumber[n])
+		f.homeWorkers = append(f.homeWorkers, byNumber[n])
 	}
 	return f
 }
@@ -332,7 +332,7 @@ func (f *modelFarm) takeAnswers(batches map[*fastPathWorker]*superstep.Batch) (n
 			batchFor(w)
 		}
 		for _, l := range a.DirectMessages {
-			b := batchFor(f.holders[l.To])
+			b := batchFor(f.homeWorkers[l.To])
 			b.DirectMessages = append(b.DirectMessages, l)
 		}
 	}
@@ -360,7 +360,7 @@ func (f *modelFarm) endFastPath(unheard map[*fastPathWorker]*superstep.Batch) (t
 			w.end(f.at.Round, f.at.Superstep, unheard[w] != nil)
 		}
 	}
-	for position, w := range f.holders {
+	for position, w := range f.homeWorkers {
 		tasks = append(tasks, w.assignReport(position, f.at.Round))
 		f.work(f.random.IntN(2))
 	}
@@ -373,7 +373,7 @@ func (f *modelFarm) endFastPath(unheard map[*fastPathWorker]*superstep.Batch) (t
 
 // accept takes the report of a task in the log.
 func (f *modelFarm) accept(position int, task string) *api.Complete {
-	c := f.holders[position].take(task)
+	c := f.homeWorkers[position].take(task)
 	for _, note := range c.Notes {
 		f.got.output[position] += string(outcomeIn(f.t, note).Stdout)
 	}
@@ -386,10 +386,10 @@ func (f *modelFarm) accept(position int, task string) *api.Complete {
 // finishRound delivers messages as tasks, like the scheduler.
 func (f *modelFarm) finishRound(due []*api.Submit) {
 	for len(due) > 0 {
-		bySender := make([][]*api.Submit, len(f.holders))
+		bySender := make([][]*api.Submit, len(f.homeWorkers))
 		for _, x := range due {
-			position := slices.Index(f.holders[0].group, x.Namespace)
-			task := f.holders[position].assignTo(position, &api.StepPlace{Round: f.at.Round}, x.Work)
+			position := slices.Index(f.homeWorkers[0].group, x.Namespace)
+			task := f.homeWorkers[position].assignTo(position, &api.StepPlace{Round: f.at.Round}, x.Work)
 			f.work(allSteps)
 			c := f.accept(position, task)
 			if c.Ending != api.Ending_SUCCESS {
@@ -411,7 +411,7 @@ func (f *modelFarm) run() bool {
 			switch c := f.accept(position, task); {
 			case c.Ending == api.Ending_FAILURE && strings.HasPrefix(c.Outcome.Error.Message, "message get from c") == (f.at.Superstep > 0):
 				hasFailed = true
-			case c.Ending != api.Ending_SUCCESS || c.Draft != f.holders[position].tasks[position]-1:
+			case c.Ending != api.Ending_SUCCESS || c.Draft != f.homeWorkers[position].tasks[position]-1:
 				f.t.Fatalf("position %d reports %v", position, c)
 			default:
 				due = append(due, c.Submits...)
@@ -422,7 +422,7 @@ func (f *modelFarm) run() bool {
 		}
 		f.finishRound(due)
 	}
-	for position, w := range f.holders {
+	for position, w := range f.homeWorkers {
 		task := w.assignTo(position, &api.StepPlace{Round: modelRounds, Stores: true}, &api.Work{})
 		f.work(allSteps)
 		_, _ = fmt.Sscan(string(w.take(task).Put[0].Value), &f.got.states[position]) // a comparison follows

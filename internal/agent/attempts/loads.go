@@ -64,7 +64,7 @@ func (ns *CachedNamespace) putLoad(key string, load variableLoad) {
 func (ns *CachedNamespace) recordArrival(l *api.Load, epoch uint64) {
 	cause := warning.SlowChanged
 	switch {
-	case ns.Epoch != 0 && ns.Epoch != epoch: // it was here before, and then had another holder
+	case ns.Epoch != 0 && ns.Epoch != epoch: // it was here before, and then had another home worker
 		cause = warning.SlowMoved
 	case l.Since == 0:
 		cause = warning.SlowArrived

@@ -16,7 +16,7 @@ import (
 
 const logKey = "v/log"
 
-// modelLeader follows the rules of the scheduler and of package leases for one holder.
+// modelLeader follows the rules of the scheduler and of package leases for one home worker.
 type modelLeader struct {
 	committed, uncommitted string // logs
 	version, epoch         uint64

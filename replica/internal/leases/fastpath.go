@@ -46,7 +46,7 @@ const (
 type fastPathStage byte
 
 const (
-	awaitingWorkers   fastPathStage = iota // no superstep has begun, because a holder has no session
+	awaitingWorkers   fastPathStage = iota // no superstep has begun, because a home worker has no session
 	inSuperstep                            // answers are missing
 	betweenSupersteps                      // the next superstep waits until the log has taken some notes
 	ending                                 // the end or the loss is on its way to the log
@@ -59,9 +59,9 @@ type fastPath struct {
 	table               *fastPathTable
 	stage               fastPathStage
 
-	holders  []*holder
-	holderOf []*holder // by position
-	byWorker map[string]*holder
+	homeWorkers  []*homeWorker
+	homeWorkerOf []*homeWorker // by position
+	byWorker     map[string]*homeWorker
 
 	place                      superstep.Place
 	roundBegan, superstepBegan time.Time
@@ -76,8 +76,8 @@ type fastPath struct {
 	toldEnd map[*Session]bool
 }
 
-// holder is a worker with members of a fast-path run.
-type holder struct {
+// homeWorker is a worker with members of a fast-path run.
+type homeWorker struct {
 	worker      string
 	incarnation uint64
 	members     []string
@@ -91,20 +91,20 @@ type holder struct {
 
 func (p *fastPath) isRunning() bool { return p.stage == inSuperstep || p.stage == betweenSupersteps }
 
-// begin starts the first superstep, unless a holder has no session yet.
+// begin starts the first superstep, unless a home worker has no session yet.
 func (p *fastPath) begin(s *scheduler.State, now time.Time) {
-	p.holders, p.holderOf, p.byWorker = nil, make([]*holder, len(p.Group)), map[string]*holder{}
+	p.homeWorkers, p.homeWorkerOf, p.byWorker = nil, make([]*homeWorker, len(p.Group)), map[string]*homeWorker{}
 	for position, name := range p.Group {
 		n := s.Namespace(name)
 		h := p.byWorker[n.Worker]
 		if h == nil {
-			h = &holder{worker: n.Worker, incarnation: n.Incarnation}
+			h = &homeWorker{worker: n.Worker, incarnation: n.Incarnation}
 			if p.table.sessionOf(h) == nil {
 				return
 			}
-			p.holders, p.byWorker[n.Worker] = append(p.holders, h), h
+			p.homeWorkers, p.byWorker[n.Worker] = append(p.homeWorkers, h), h
 		}
-		h.members, p.holderOf[position] = append(h.members, name), h
+		h.members, p.homeWorkerOf[position] = append(h.members, name), h
 	}
 	p.roundBegan = now
 	p.sendSuperstep(now)
@@ -114,7 +114,7 @@ func (p *fastPath) begin(s *scheduler.State, now time.Time) {
 // a stream gets its batch when it connects.
 func (p *fastPath) sendSuperstep(now time.Time) {
 	p.stage, p.superstepBegan = inSuperstep, now
-	for _, h := range p.holders {
+	for _, h := range p.homeWorkers {
 		if p.place.Superstep > 0 && h.local == 0 && len(h.directMessages) == 0 {
 			continue
 		}
@@ -131,14 +131,14 @@ func (p *fastPath) sendSuperstep(now time.Time) {
 	}
 }
 
-// awaits reports whether the fast-path run lacks the answer of a holder to a superstep.
-func (p *fastPath) awaits(h *holder, place superstep.Place) bool {
+// awaits reports whether the fast-path run lacks the answer of a home worker to a superstep.
+func (p *fastPath) awaits(h *homeWorker, place superstep.Place) bool {
 	return p.stage == inSuperstep && h.isAwaited && place == p.place
 }
 
 // takeAnswer continues the fast-path run with an awaited answer. size is the memory of that answer
 // in bytes.
-func (p *fastPath) takeAnswer(h *holder, a *superstep.Answer, size int, now time.Time) {
+func (p *fastPath) takeAnswer(h *homeWorker, a *superstep.Answer, size int, now time.Time) {
 	if !p.isValid(h, a) {
 		p.lose("worker " + h.worker + " has sent an invalid answer")
 		return
@@ -155,7 +155,7 @@ func (p *fastPath) takeAnswer(h *holder, a *superstep.Answer, size int, now time
 		p.keepNotes(a.Notes)
 	}
 	for i := range a.DirectMessages {
-		to := p.holderOf[a.DirectMessages[i].To]
+		to := p.homeWorkerOf[a.DirectMessages[i].To]
 		to.directMessages = append(to.directMessages, a.DirectMessages[i])
 	}
 	p.awaited--
@@ -173,9 +173,9 @@ func (p *fastPath) refuseAnswer(now time.Time) {
 
 // isValid reports whether all direct messages, notes and votes in an answer come from the members
 // on its worker.
-func (p *fastPath) isValid(h *holder, a *superstep.Answer) bool {
-	isInGroup := func(position int) bool { return position >= 0 && position < len(p.holderOf) }
-	isOwn := func(position int) bool { return isInGroup(position) && p.holderOf[position] == h }
+func (p *fastPath) isValid(h *homeWorker, a *superstep.Answer) bool {
+	isInGroup := func(position int) bool { return position >= 0 && position < len(p.homeWorkerOf) }
+	isOwn := func(position int) bool { return isInGroup(position) && p.homeWorkerOf[position] == h }
 	for i := range a.DirectMessages {
 		if l := &a.DirectMessages[i]; !isOwn(l.From) || !isInGroup(l.To) || isOwn(l.To) {
 			return false
@@ -196,7 +196,7 @@ func (p *fastPath) endSuperstep(now time.Time) {
 	p.table.release(&p.sentBytes)
 	var votes, messages uint64
 	copies := 0 // each stream encodes its batch
-	for _, h := range p.holders {
+	for _, h := range p.homeWorkers {
 		votes += h.votes
 		messages += min(h.local, maxSuperstepDirectMessages+1) + uint64(len(h.directMessages))
 		copies += superstep.SizeOf(h.directMessages)
@@ -248,7 +248,7 @@ func (p *fastPath) checkSuperstep(now time.Time) {
 // tasks.
 func (p *fastPath) end(now time.Time) {
 	e := &record.FastPathEnd{Superstep: p.place.Superstep, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == superstep.FullSuperstep}
-	for _, h := range p.holders {
+	for _, h := range p.homeWorkers {
 		if h.unheard != nil {
 			e.Unheard = append(e.Unheard, h.worker)
 		}

@@ -89,9 +89,9 @@ func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.Advan
 	return p.nextCommand(now)
 }
 
-// fastPathOf returns an active fast-path run and its holder for the worker, or nil if the session
-// has no part in it.
-func (x *Session) fastPathOf(number uint64) (*fastPath, *holder) {
+// fastPathOf returns an active fast-path run and its home worker for the worker, or nil if the
+// session has no part in it.
+func (x *Session) fastPathOf(number uint64) (*fastPath, *homeWorker) {
 	p := x.fastPaths.byNumber[number]
 	if p == nil || !p.isRunning() {
 		return nil, nil

@@ -15,8 +15,8 @@ const (
 	answerRoom = 64 << 20
 	// maxAnswer is the size of the largest valid answer.
 	maxAnswer = answerRoom + 1<<20
-	// routedDirectMessageBytes is the memory of a direct message in the list of its receiver's
-	// holder, which grows by doubling.
+	// routedDirectMessageBytes is the memory of a direct message in the list of its receiver's home
+	// worker, which grows by doubling.
 	routedDirectMessageBytes = 176
 )
 

@@ -36,8 +36,8 @@ func newFastPathTable(sessions map[string]*Session, now time.Time) *fastPathTabl
 
 func (t *fastPathTable) logTimeAt(now time.Time) int64 { return t.logTime + int64(now.Sub(t.zero)) }
 
-// sessionOf returns the session of a holder whose stream is open, or nil.
-func (t *fastPathTable) sessionOf(h *holder) *Session {
+// sessionOf returns the session of a home worker whose stream is open, or nil.
+func (t *fastPathTable) sessionOf(h *homeWorker) *Session {
 	x := t.sessions[h.worker]
 	if x == nil || x.incarnation != h.incarnation || !x.brokenSince.IsZero() {
 		return nil

@@ -16,7 +16,7 @@ import (
 	"farm/scheduler/record"
 )
 
-func TestDirectMessagesGoToTheHoldersOfTheirReceivers(t *testing.T) {
+func TestDirectMessagesGoToTheHomeWorkersOfTheirReceivers(t *testing.T) {
 	s := newFastPathScene(t)
 	s.answer(0, superstep.Answer{DirectMessages: directMessages("01a 02b 01c")})
 	s.answer(2, superstep.Answer{DirectMessages: directMessages("21d")})

@@ -26,8 +26,9 @@ func (l *forgetLink) Push(i *api.Instruction) {
 	}
 }
 
-// The holder drops its copy of a removed namespace, even if it has got that copy from an earlier leader.
-func TestHolderForgetsAfterANewLeader(t *testing.T) {
+// The home worker drops its copy of a removed namespace, even if it has got that copy from an
+// earlier leader.
+func TestHomeWorkerForgetsAfterANewLeader(t *testing.T) {
 	l := newLeader(t)
 	l.step(&record.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1})
 	l.step(&record.Submit{ID: "t", Namespace: "n", Kind: record.Run})
@@ -47,7 +48,7 @@ func TestHolderForgetsAfterANewLeader(t *testing.T) {
 	l.wantList("the other worker forgets", links["other"].forgotten)
 }
 
-func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
+func TestFormerHomeWorkerForgetsUnlessTheNamespaceReturns(t *testing.T) {
 	l := newLeader(t)
 	links, sessions := map[string]*forgetLink{"a": {}, "b": {}}, map[string]*Session{}
 	for _, worker := range []string{"a", "b"} {
@@ -83,7 +84,7 @@ func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
 	l.wantList("the former holder forgets", links["b"].forgotten, "n")
 }
 
-func TestOnlyTheHolderOfAnOpenStoreIntervalKeepsAnIdleWorkingCopy(t *testing.T) {
+func TestOnlyTheHomeWorkerOfAnOpenStoreIntervalKeepsAnIdleWorkingCopy(t *testing.T) {
 	l := newLeader(t)
 	l.step(&record.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})
 	l.step(&record.OpenStep{ID: "l", Group: []string{"n"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &record.Submit{Kind: record.Run}})

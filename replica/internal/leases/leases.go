@@ -158,7 +158,7 @@ func (r *SessionTable) SendEffects(s *scheduler.State, effects []record.Effect) 
 		case record.Assigned, record.Resumed: // the Hello that has resumed an attempt can be older than this session
 			if t := e.Task.LiveAttempt(e.Attempt); t != nil { // the same entry may have revoked the attempt
 				x.assign(s, t)
-				r.recordHolder(x, s.Namespace(t.Home()))
+				r.recordHomeWorker(x, s.Namespace(t.Home()))
 				if t.Cancelling { // the assignment does not say so
 					x.stop(t.ID, t.Attempt)
 				}
@@ -519,12 +519,12 @@ func (x *Session) lostCommand(cause string) *record.WorkerLost {
 	return c
 }
 
-// forgetNamespace tells the worker to drop its copy of a removed namespace. The holder can have a copy from an earlier
-// session, which versions lacks.
+// forgetNamespace tells the worker to drop its copy of a removed namespace. The home worker can
+// have a copy from an earlier session, which versions lacks.
 func (x *Session) forgetNamespace(e *record.Effect) {
 	_, hasCopy := x.versions[e.Namespace]
-	isHolder := x.worker == e.Worker && x.incarnation == e.Incarnation
-	if hasCopy || isHolder {
+	isHomeWorker := x.worker == e.Worker && x.incarnation == e.Incarnation
+	if hasCopy || isHomeWorker {
 		x.forgetCopy(e.Namespace)
 	}
 }

@@ -15,11 +15,11 @@ const calmTime = 10 * time.Second
 
 // choose returns the worker for a read, or nil.
 //
-// The home of an object is its holder if possible, whose process has the decoded fields. A large
-// object is read only there, so that no second worker loads it. A tiny object prefers the leader's own
-// worker, which saves two messages. An object between these sizes prefers its home, and stays there
-// while it changes, because another worker would decode each version. Other reads leave a home that
-// is much busier than another worker.
+// The home of an object is its home worker if possible, whose process has the decoded fields. A
+// large object is read only there, so that no second worker loads it. A tiny object prefers the
+// leader's own worker, which saves two messages. An object between these sizes prefers its home,
+// and stays there while it changes, because another worker would decode each version. Other reads
+// leave a home that is much busier than another worker.
 func (t *Table) choose(s *scheduler.State, n *record.Namespace, r *read) *Worker {
 	isTiny, isLarge := n.Bytes <= kinds.TinyObjectBytes, n.Bytes > kinds.SmallObjectBytes
 	if own := t.suited(s, s.Worker(t.store.ID), r); own != nil && isTiny && own.hasFreeSlot() {

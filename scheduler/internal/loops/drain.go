@@ -21,8 +21,9 @@ import (
 // that store like for a running attempt (internal/agent/attempts/drain.go).
 //
 // A drain can be shorter than a round. So a loop also measures its rounds and stores, and stores
-// while they still fit into the lifetime of each holder. Suppose that a round takes two seconds and a store
-// a minute. The loop then stores after the first round that ends less than 124 seconds before a holder does.
+// while they still fit into the lifetime of each home worker. Suppose that a round takes two
+// seconds and a store a minute. The loop then stores after the first round that ends less than 124
+// seconds before a home worker does.
 //
 // SIGTERM comes without notice, and leaves only the worker's drain timeout. So from the level
 // RequestedStores on, a loop stores after each round that would not fit into that time.
@@ -63,10 +64,10 @@ func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
 
 // JudgeRound asks for a store if an uncommitted round has taken too long for a drain. The next
 // round stays in the log, because the state learns too late of the rounds of a fast-path run.
-func (d *WorkingCopyHolders) JudgeRound(x *Step, took int64, level uint64) {
+func (d *WorkingCopyHomes) JudgeRound(x *Step, took int64, level uint64) {
 	h := &x.StoreInterval
 	isTooSlow := func(w *record.Worker) bool { return x.outlastsDrain(w, took) }
-	if level >= since.RequestedStores && d.hasHolder(x, isTooSlow) {
+	if level >= since.RequestedStores && d.hasHomeWorker(x, isTooSlow) {
 		h.Want(record.BySlowRound)
 		h.Rest.Skip(x.Round + 1)
 	}
@@ -89,12 +90,12 @@ func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
 	return 0
 }
 
-// WorkingCopyHolders knows which workers have the working copies of the loops. It has no records.
+// WorkingCopyHomes knows which workers have the working copies of the loops. It has no records.
 //
 // The placement gives a draining worker nothing, and may have no other worker at all. So the candidates
 // that are bound to such a worker are also listed here, and assignBound serves them first. They still
 // wait for the limits of their queues. The same list has the tasks that pass their queue or full disks.
-type WorkingCopyHolders struct {
+type WorkingCopyHomes struct {
 	Steps      *Store
 	Workers    *workers.List
 	Namespaces *namespaces.Store
@@ -103,17 +104,17 @@ type WorkingCopyHolders struct {
 	bound      []*record.Task // can have tasks that are no longer bound candidates
 }
 
-// Of returns the holder of a namespace, or nil.
-func (d *WorkingCopyHolders) Of(name string) *record.Worker {
-	if holder := d.Workers.Holder(d.Namespaces.Get(name)); holder != nil {
-		return holder.Owner.(*record.Worker)
+// Of returns the home worker of a namespace, or nil.
+func (d *WorkingCopyHomes) Of(name string) *record.Worker {
+	if homeWorker := d.Workers.HomeWorker(d.Namespaces.Get(name)); homeWorker != nil {
+		return homeWorker.Owner.(*record.Worker)
 	}
 	return nil
 }
 
 // isBound reports whether a task must continue a working copy although the placement would not
-// offer it to the holder.
-func (d *WorkingCopyHolders) isBound(t *record.Task, level uint64) bool {
+// offer it to the home worker.
+func (d *WorkingCopyHomes) isBound(t *record.Task, level uint64) bool {
 	if level < since.PlannedEnds || !d.Steps.HasWorkingCopy(t) {
 		return false
 	}
@@ -124,9 +125,9 @@ func (d *WorkingCopyHolders) isBound(t *record.Task, level uint64) bool {
 	return w != nil && (w.Drain || d.PassesFullDisks(level) || d.PassesQueue(t, level))
 }
 
-// TakesNextTask reports whether the holder of a working copy gets the task that continues it. A
-// holder that is set aside for this work gets it too, but only until the next store.
-func (d *WorkingCopyHolders) TakesNextTask(t *record.Task, at record.Moment) bool {
+// TakesNextTask reports whether the home worker of a working copy gets the task that continues it.
+// A home worker that is set aside for this work gets it too, but only until the next store.
+func (d *WorkingCopyHomes) TakesNextTask(t *record.Task, at record.Moment) bool {
 	w := d.Of(t.Namespace)
 	switch {
 	case w == nil:
@@ -145,14 +146,14 @@ func (d *WorkingCopyHolders) TakesNextTask(t *record.Task, at record.Moment) boo
 }
 
 // FollowCandidate lists a candidate if it is bound.
-func (d *WorkingCopyHolders) FollowCandidate(t *record.Task, level uint64) {
+func (d *WorkingCopyHomes) FollowCandidate(t *record.Task, level uint64) {
 	if d.isBound(t, level) {
 		d.bound = append(d.bound, t)
 	}
 }
 
 // TakeBound empties the list, and returns the bound candidates in the order that they have after Load.
-func (d *WorkingCopyHolders) TakeBound(level uint64) []*record.Task {
+func (d *WorkingCopyHomes) TakeBound(level uint64) []*record.Task {
 	if len(d.bound) == 0 && !d.Workers.MayBind { // every command asks
 		return nil
 	}
@@ -167,7 +168,7 @@ func (d *WorkingCopyHolders) TakeBound(level uint64) []*record.Task {
 }
 
 // firstTasks returns the first task in the line of each member of an open store interval.
-func (d *WorkingCopyHolders) firstTasks() (list []*record.Task) {
+func (d *WorkingCopyHomes) firstTasks() (list []*record.Task) {
 	for _, x := range d.Steps.Loops {
 		for position := range x.StoreInterval.WorkingCopies {
 			if t := d.Namespaces.Head(x.Group[position]); t != nil {
@@ -180,7 +181,7 @@ func (d *WorkingCopyHolders) firstTasks() (list []*record.Task) {
 
 // WorkingCopiesOn returns the number of working copies that a loop would lose with a worker. With
 // nil, it counts those whose worker is gone.
-func (d *WorkingCopyHolders) WorkingCopiesOn(x *Step, w *record.Worker) (count int) {
+func (d *WorkingCopyHomes) WorkingCopiesOn(x *Step, w *record.Worker) (count int) {
 	h := &x.StoreInterval
 	if !h.CanBeLost() {
 		return 0
@@ -198,17 +199,15 @@ func (d *WorkingCopyHolders) WorkingCopiesOn(x *Step, w *record.Worker) (count i
 }
 
 // isPaused reports whether the queue of a loop's parts is paused.
-func (d *WorkingCopyHolders) isPaused(x *Step) bool {
-	return d.isQueuePaused(x.Task.Options.QueueName())
-}
+func (d *WorkingCopyHomes) isPaused(x *Step) bool { return d.isQueuePaused(x.Task.Options.QueueName()) }
 
-func (d *WorkingCopyHolders) isQueuePaused(name string) bool {
+func (d *WorkingCopyHomes) isQueuePaused(name string) bool {
 	q := d.Workers.Placement.Queue(name)
 	return q != nil && q.IsPaused()
 }
 
 // IsHeldByPause reports whether a loop cannot store before somebody resumes its queue.
-func (d *WorkingCopyHolders) IsHeldByPause(x *Step, level uint64) bool {
+func (d *WorkingCopyHomes) IsHeldByPause(x *Step, level uint64) bool {
 	if !d.isPaused(x) || x.RunsNoCode(level) {
 		return false
 	}
@@ -221,7 +220,7 @@ func (d *WorkingCopyHolders) IsHeldByPause(x *Step, level uint64) bool {
 
 // FollowReturn gives up the store intervals whose tasks a draining worker returns, because its time
 // is over. It would only return them again. A worker that lacks a namespace reports its own cause.
-func (d *WorkingCopyHolders) FollowReturn(c *record.Return, at record.Moment) {
+func (d *WorkingCopyHomes) FollowReturn(c *record.Return, at record.Moment) {
 	w := d.Workers.Draining(c.Worker, c.Incarnation)
 	if at.Level < since.PlannedEnds || w == nil || c.LacksNamespace {
 		return
@@ -235,7 +234,7 @@ func (d *WorkingCopyHolders) FollowReturn(c *record.Return, at record.Moment) {
 
 // FollowLoss gives up the store intervals with a working copy on a worker that has announced its
 // end, and is gone.
-func (d *WorkingCopyHolders) FollowLoss(c *record.WorkerLost, at record.Moment) {
+func (d *WorkingCopyHomes) FollowLoss(c *record.WorkerLost, at record.Moment) {
 	w := d.Workers.Draining(c.Worker, c.Incarnation)
 	if at.Level < since.PlannedEnds || w == nil || w.Order.Drained {
 		return
@@ -248,7 +247,7 @@ func (d *WorkingCopyHolders) FollowLoss(c *record.WorkerLost, at record.Moment) 
 }
 
 // loseToEarlyEnd gives up a store interval, and names the way to give the next worker enough time.
-func (d *WorkingCopyHolders) loseToEarlyEnd(x *Step, w *record.Worker, at record.Moment) {
+func (d *WorkingCopyHomes) loseToEarlyEnd(x *Step, w *record.Worker, at record.Moment) {
 	remedy := "give it a longer --drain-timeout"
 	switch {
 	case d.IsHeldByPause(x, at.Level):
@@ -300,9 +299,9 @@ func (x *Step) MayHaveWorkingCopies() bool {
 
 // ConcernOf returns a function that reports whether a command could cost a loop its store interval.
 // It returns nil for most commands.
-func (d *WorkingCopyHolders) ConcernOf(command record.Command, tokens *access.TokenList) func(*Step) bool {
+func (d *WorkingCopyHomes) ConcernOf(command record.Command, tokens *access.TokenList) func(*Step) bool {
 	usesWorkerOf := func(x *Step, token string) bool {
-		return d.hasHolder(x, func(w *record.Worker) bool { return w.By == token })
+		return d.hasHomeWorker(x, func(w *record.Worker) bool { return w.By == token })
 	}
 	switch c := command.(type) {
 	case nil:
@@ -319,7 +318,7 @@ func (d *WorkingCopyHolders) ConcernOf(command record.Command, tokens *access.To
 		return func(x *Step) bool { return usesWorkerOf(x, c.From) }
 	case *record.OrderWorker:
 		isStopped := func(w *record.Worker) bool { return c.Order == record.OrderStop && w.ID == c.Worker && !w.Silent() }
-		return func(x *Step) bool { return d.hasHolder(x, isStopped) }
+		return func(x *Step) bool { return d.hasHomeWorker(x, isStopped) }
 	}
 	return nil
 }
@@ -329,8 +328,8 @@ func (x *Step) usesQueue(name string) bool {
 	return name == record.DefaultQueue || name == x.Task.Options.QueueName()
 }
 
-// hasHolder reports whether a worker with a member of a loop matches.
-func (d *WorkingCopyHolders) hasHolder(x *Step, matches func(*record.Worker) bool) bool {
+// hasHomeWorker reports whether a worker with a member of a loop matches.
+func (d *WorkingCopyHomes) hasHomeWorker(x *Step, matches func(*record.Worker) bool) bool {
 	return slices.ContainsFunc(x.Group, func(name string) bool {
 		w := d.Of(name)
 		return w != nil && matches(w)
@@ -338,13 +337,13 @@ func (d *WorkingCopyHolders) hasHolder(x *Step, matches func(*record.Worker) boo
 }
 
 // CanStillStore reports whether a loop has working copies, and has lost none of their workers.
-func (d *WorkingCopyHolders) CanStillStore(x *Step) bool {
+func (d *WorkingCopyHomes) CanStillStore(x *Step) bool {
 	hasWorkingCopies := slices.ContainsFunc(x.StoreInterval.WorkingCopies, func(tasks uint64) bool { return tasks > 0 })
 	return x.StoreInterval.CanBeLost() && hasWorkingCopies && d.WorkingCopiesOn(x, nil) == 0
 }
 
 // ThreatTo returns the reason why a loop's next round or its store could be held up, or NoCause.
-func (d *WorkingCopyHolders) ThreatTo(x *Step, access *access.Control, at record.Moment) record.StoreCause {
+func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.Moment) record.StoreCause {
 	if at.Level < since.RequestedStores {
 		return record.NoCause
 	}
@@ -360,7 +359,7 @@ func (d *WorkingCopyHolders) ThreatTo(x *Step, access *access.Control, at record
 	switch {
 	case at.Now < x.exit.ordinaryUntil, isRevoked, *d.Full != "", d.isPaused(x):
 		return record.ByRequest
-	case access.Tokens.NextExpiry != 0 && d.hasHolder(x, tokenEndsSoon):
+	case access.Tokens.NextExpiry != 0 && d.hasHomeWorker(x, tokenEndsSoon):
 		return record.ByEndingWorker
 	case x.StoreInterval.Cadence.IsDefault && d.restricts(x.Task.Options): // other tasks could use up the limit for hours
 		return record.ByLimit
@@ -376,25 +375,25 @@ func (x *Step) RunsNoCode(level uint64) bool {
 
 // PassesQueue reports whether a task with a working copy starts despite the pause or the limits of
 // its queue.
-func (d *WorkingCopyHolders) PassesQueue(t *record.Task, level uint64) bool {
+func (d *WorkingCopyHomes) PassesQueue(t *record.Task, level uint64) bool {
 	return t.IsPart() && d.Steps.Of(t).RunsNoCode(level) && d.restricts(t.Options)
 }
 
 // restricts reports whether a pause or a limit applies to the tasks with some options.
-func (d *WorkingCopyHolders) restricts(o *record.TaskOptions) bool {
+func (d *WorkingCopyHomes) restricts(o *record.TaskOptions) bool {
 	return d.Workers.Placement.Queue(o.QueueName()).Restricts(o.Key)
 }
 
 // PassesFullDisks reports whether the tasks with working copies start although the disks are full.
 // Full disks cannot wait for a store, so the rest of the round and the store count as running
 // attempts.
-func (d *WorkingCopyHolders) PassesFullDisks(level uint64) bool {
+func (d *WorkingCopyHomes) PassesFullDisks(level uint64) bool {
 	return level >= since.RequestedStores && *d.Full != ""
 }
 
 // StoreBeforePausedMessage asks for a store before the superstep of a new message whose queue is
 // paused.
-func (d *WorkingCopyHolders) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
+func (d *WorkingCopyHomes) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
 	if level >= since.RequestedStores && x.StoreInterval.Phase == record.Computing && d.isQueuePaused(t.Options.QueueName()) {
 		x.StoreInterval.Wanted = record.ByMessage
 	}
@@ -441,7 +440,7 @@ func (x *Step) MeasureStore(at record.Moment) {
 // itself.
 
 // FollowObstacles follows each accepted command.
-func (d *WorkingCopyHolders) FollowObstacles(command record.Command, at record.Moment) {
+func (d *WorkingCopyHomes) FollowObstacles(command record.Command, at record.Moment) {
 	switch c := command.(type) {
 	case *record.SetQueue, *record.SetFull:
 		d.Workers.MayBind = true
@@ -454,7 +453,7 @@ func (d *WorkingCopyHolders) FollowObstacles(command record.Command, at record.M
 }
 
 // dropStranded gives up the stranded store intervals for which a worker waits.
-func (d *WorkingCopyHolders) dropStranded(c record.Command, at record.Moment) {
+func (d *WorkingCopyHomes) dropStranded(c record.Command, at record.Moment) {
 	if at.Level < since.PlannedEnds || !d.mayStrand(c) {
 		return
 	}
@@ -472,7 +471,7 @@ func (d *WorkingCopyHolders) dropStranded(c record.Command, at record.Moment) {
 
 // mayStrand reports whether a command can take a worker from a store interval, or give a draining
 // worker a new working copy.
-func (d *WorkingCopyHolders) mayStrand(command record.Command) bool {
+func (d *WorkingCopyHomes) mayStrand(command record.Command) bool {
 	switch c := command.(type) {
 	case *record.DrainWorker, *record.OrderWorker, *record.WorkerLost, *record.WorkerSilent, *record.WorkerUp, *record.RaiseLevel:
 		return true
@@ -486,7 +485,7 @@ func (d *WorkingCopyHolders) mayStrand(command record.Command) bool {
 
 // lacksWorkerForFirstRound reports whether a member has yet to begin its working copy, and no
 // worker would take it.
-func (d *WorkingCopyHolders) lacksWorkerForFirstRound(x *Step) bool {
+func (d *WorkingCopyHomes) lacksWorkerForFirstRound(x *Step) bool {
 	own := x.Task.Options
 	takesMembers := func(w *record.Worker) bool {
 		return !w.Drain && w.Slots > 0 && w.Place.Meets(own.Needs) && w.Offer.Covers(own.Requires.ForPlacement().Amounts)

@@ -170,11 +170,11 @@ func HindersFastPath(l *access.TokenList, w *record.Worker, x *Step) bool {
 
 // CanUseFastPath reports whether all workers that have or may get the members of a store interval
 // can take part in a fast-path run. The first tasks of an interval can run anywhere.
-func (d *WorkingCopyHolders) CanUseFastPath(x *Step, tokens *access.TokenList) bool {
+func (d *WorkingCopyHomes) CanUseFastPath(x *Step, tokens *access.TokenList) bool {
 	hinders := func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }
 	if !slices.Contains(x.StoreInterval.WorkingCopies, 0) {
-		holders, areAll := d.holdersOf(x)
-		return areAll && !slices.ContainsFunc(holders, hinders)
+		homeWorkers, areAll := d.homeWorkersOf(x)
+		return areAll && !slices.ContainsFunc(homeWorkers, hinders)
 	}
 	return !slices.ContainsFunc(d.Workers.List, func(w *record.Worker) bool { return x.couldUse(w) && hinders(w) })
 }
@@ -186,8 +186,9 @@ func (x *Step) couldUse(w *record.Worker) bool {
 	return takesTasks && w.Place.Meets(x.WithLevel(own.Needs)) && w.Offer.Covers(own.Requires.ForPlacement().Amounts)
 }
 
-// holdersOf returns the workers with members of a loop, and reports whether each member has one.
-func (d *WorkingCopyHolders) holdersOf(x *Step) (holders []*record.Worker, areAll bool) {
+// homeWorkersOf returns the workers with members of a loop, and reports whether each member has
+// one.
+func (d *WorkingCopyHomes) homeWorkersOf(x *Step) (homeWorkers []*record.Worker, areAll bool) {
 	seen := map[*record.Worker]bool{}
 	for _, name := range x.Group {
 		w := d.Of(name)
@@ -196,17 +197,17 @@ func (d *WorkingCopyHolders) holdersOf(x *Step) (holders []*record.Worker, areAl
 		}
 		if !seen[w] {
 			seen[w] = true
-			holders = append(holders, w)
+			homeWorkers = append(homeWorkers, w)
 		}
 	}
-	return holders, true
+	return homeWorkers, true
 }
 
 // BeginFastPath follows the success of all opening tasks, and reports whether the leader takes
 // over. If a worker that has joined meanwhile hinders that, the round begins again in the log.
-func (d *WorkingCopyHolders) BeginFastPath(x *Step, tokens *access.TokenList, now int64) bool {
-	holders, _ := d.holdersOf(x) // the leader notices a lost one
-	if slices.ContainsFunc(holders, func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }) {
+func (d *WorkingCopyHomes) BeginFastPath(x *Step, tokens *access.TokenList, now int64) bool {
+	homeWorkers, _ := d.homeWorkersOf(x) // the leader notices a lost one
+	if slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }) {
 		d.Steps.AbandonStoreInterval(x, now)
 		return false
 	}

@@ -64,7 +64,7 @@ func (l *Store) MisplacesWorkingCopy(t *record.Task, w *record.Worker) bool {
 	return (x.OpensFastPath(t) && !w.KnowsFastPaths()) || x.objectionTo(w) != record.NoCause
 }
 
-func DescribeLostHolder(member string) string {
+func DescribeLostHomeWorker(member string) string {
 	return "the worker that had namespace " + member + " was lost or takes no more tasks"
 }
 
@@ -151,7 +151,7 @@ func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.Ch
 }
 
 // MeasureRound follows the success of a round, before its clock stops.
-func (d *WorkingCopyHolders) MeasureRound(x *Step, at record.Moment) {
+func (d *WorkingCopyHomes) MeasureRound(x *Step, at record.Moment) {
 	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
 	if at.Level >= since.DefaultStoreIntervals && h.Every != 0 && h.Pace.Since != 0 {
 		took := at.Now - h.Pace.Since
@@ -167,7 +167,7 @@ func (d *WorkingCopyHolders) MeasureRound(x *Step, at record.Moment) {
 }
 
 // noticeWaste tells the user once if a setting keeps a loop with the default interval from most of its speed.
-func (d *WorkingCopyHolders) noticeWaste(x *Step, took int64, at record.Moment) {
+func (d *WorkingCopyHomes) noticeWaste(x *Step, took int64, at record.Moment) {
 	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
 	hasSetting := h.Cause == record.ByOpenWorker || (h.Cause == record.ByShortage && h.Shortage.Lasts())
 	if !c.IsDefault || c.HasNoticed || !hasSetting || h.IsOpen() {
@@ -470,7 +470,7 @@ func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) 
 // copy with such code (Complete.Undraftable). A buffered removal would cancel the messages of its
 // namespace to itself too late. The calls of a fast-path run are no tasks, so no subtask can depend
 // on them.
-func (d *WorkingCopyHolders) outgrowsStoreInterval(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
+func (d *WorkingCopyHomes) outgrowsStoreInterval(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
 	switch {
 	case c.Status == record.Blocked, c.Status == record.Incomplete:
 		return true

@@ -108,8 +108,8 @@ func (f *SlotReservations) startsTaskOf(x *Step, w *record.Worker) bool {
 	return w.Place.IsUsedBy(x.AsTenant()) && slices.ContainsFunc(w.Tasks, isFirst)
 }
 
-// countMembers returns the numbers of a loop's members by their holders, and of those among them
-// that have begun a working copy.
+// countMembers returns the numbers of a loop's members by their home workers, and of those among
+// them that have begun a working copy.
 func (f *SlotReservations) countMembers(x *Step) (members, workingCopies map[*record.Worker]int) {
 	members, workingCopies = map[*record.Worker]int{}, map[*record.Worker]int{}
 	for position, name := range x.Group {
@@ -364,7 +364,7 @@ func (d *Division) findUsable() {
 	if d.crowded {
 		return
 	}
-	if d.limit != 0 { // a member that waits on its holder would use up the limit
+	if d.limit != 0 { // a member that waits on its home worker would use up the limit
 		return
 	}
 	for _, s := range d.sites {
@@ -444,7 +444,7 @@ func (d *Division) mustLeave() bool {
 }
 
 // Members can move only between two store intervals. So each interval begins by giving its members
-// their holders, in proportion to the usable slots of the allocations. Most messages go to a
+// their home workers, in proportion to the usable slots of the allocations. Most messages go to a
 // neighbour in the group, so each worker gets a block of positions.
 //
 // New blocks would move about half of the members whenever a worker comes or goes. So the loop first
@@ -530,7 +530,7 @@ func (f *SlotReservations) PrepareStoreInterval(x *Step, at record.Moment) *Divi
 	return d
 }
 
-// LayOut gives the members their holders, if a store interval has begun. d is the result of
+// LayOut gives the members their home workers, if a store interval has begun. d is the result of
 // PrepareStoreInterval.
 func (f *SlotReservations) LayOut(d *Division, at record.Moment) {
 	if d == nil || !d.loop.StoreInterval.IsOpen() || !d.canLayOut() {
@@ -634,11 +634,11 @@ func blocksOf(quotas []int) (homes layout) {
 	return homes
 }
 
-// beginsWorkingCopyOnHolder reports whether the first task of a member in a store interval waits
-// for its holder. A worker returns a task that waits for too long, and after MaxStays returns any
-// worker can take it.
-func (x *Step) beginsWorkingCopyOnHolder(t *record.Task, prefer *placement.Preference) bool {
-	h := prefer.Holder
+// beginsWorkingCopyOnHomeWorker reports whether the first task of a member in a store interval
+// waits for its home worker. A worker returns a task that waits for too long, and after MaxStays
+// returns any worker can take it.
+func (x *Step) beginsWorkingCopyOnHomeWorker(t *record.Task, prefer *placement.Preference) bool {
+	h := prefer.HomeWorker
 	if h == nil || prefer.Alone || t.Attempt >= namespaces.MaxStays {
 		return false
 	}

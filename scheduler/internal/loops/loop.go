@@ -178,7 +178,7 @@ func (x *Step) HasUnstoredRounds() bool {
 }
 
 // CutAllowed refuses to cut a round if the loop could not store the rounds before it.
-func (d *WorkingCopyHolders) CutAllowed(x *Step) record.Result {
+func (d *WorkingCopyHomes) CutAllowed(x *Step) record.Result {
 	if x.HasUnstoredRounds() && d.isPaused(x) {
 		const text = `loop %s stops when it has stored its rounds, but its queue is paused: continue with "farm queue resume %s"`
 		return record.Refuse(record.Conflict, text, x.ID, x.Task.Options.QueueName())
@@ -188,7 +188,7 @@ func (d *WorkingCopyHolders) CutAllowed(x *Step) record.Result {
 
 // RoundCutter ends the rounds that a stopping loop cannot complete. It has no records.
 type RoundCutter struct {
-	*WorkingCopyHolders
+	*WorkingCopyHomes
 	Live        *active.LiveList
 	Checkpoints *blobs.CheckpointList
 	Counters    *record.Counters

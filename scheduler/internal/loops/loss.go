@@ -62,7 +62,7 @@ func (l *Store) IsDropped(t *record.Task) bool {
 
 // DropSpoilt gives up a store interval that cannot take the report of one of its tasks, and reports
 // whether it has. checked is the result of the report's checks.
-func (d *WorkingCopyHolders) DropSpoilt(x *Step, t *record.Task, c *record.Complete, checked record.Result, at record.Moment) bool {
+func (d *WorkingCopyHomes) DropSpoilt(x *Step, t *record.Task, c *record.Complete, checked record.Result, at record.Moment) bool {
 	hasRunCode := at.Level >= since.DefaultStoreIntervals && !x.IsStoreTask(t)
 	hasRetry := c.Status == record.Failure && checked.Code == record.OK && t.Retries > 0 && !t.Cancelling
 	switch {
@@ -303,7 +303,7 @@ func (l *Store) RecordShortage(t *record.Task, c *record.Complete, at record.Mom
 
 // NamesStoreIntervalOn reports whether an awaited attempt stands for a store interval that needs
 // the worker.
-func (d *WorkingCopyHolders) NamesStoreIntervalOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
+func (d *WorkingCopyHomes) NamesStoreIntervalOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
 	x := d.Steps.Open[a.Task]
 	return level >= since.AwaitedStoreIntervals && a.Number == 0 && x != nil && d.WorkingCopiesOn(x, w) > 0
 }

@@ -126,7 +126,7 @@ func (h *slotReservation) read(r *wire.Reader) {
 // SlotReservations reviews the slot reservations of all loops, and passes them to the placement. It
 // has no records.
 type SlotReservations struct {
-	*WorkingCopyHolders
+	*WorkingCopyHomes
 	Placement   *placement.Placement
 	Tokens      *access.TokenList
 	Health      *workers.Health
@@ -304,7 +304,7 @@ func (f *SlotReservations) Guide(t *record.Task, n *record.Namespace, prefer *pl
 	}
 	prefer.Loop = f.Steps.lenderOf(t, n)
 	if x := f.Steps.StoreIntervalOf(t); x != nil {
-		prefer.Bound = f.Steps.HasWorkingCopy(t) || x.beginsWorkingCopyOnHolder(t, prefer)
+		prefer.Bound = f.Steps.HasWorkingCopy(t) || x.beginsWorkingCopyOnHomeWorker(t, prefer)
 		prefer.Instant = x.IsStoreTask(t) || x.OpensFastPath(t) || x.ReportsFastPath(t)
 	}
 }
@@ -517,7 +517,7 @@ func (l *Store) lenderOf(t *record.Task, n *record.Namespace) placement.Loop {
 }
 
 // Allowance returns WorkingCopy.NonLoopSlots and WorkingCopy.StoreIntervalSlots.
-func (d *WorkingCopyHolders) Allowance(t *record.Task) (nonLoopSlots, storeIntervalSlots int) {
+func (d *WorkingCopyHomes) Allowance(t *record.Task) (nonLoopSlots, storeIntervalSlots int) {
 	w := d.Workers.Get(t.Worker)
 	if w == nil || len(d.Steps.Loops) == 0 || d.Steps.StoreIntervalOf(t) != nil {
 		return 0, 0

@@ -714,21 +714,21 @@ func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
 }
 
 // JudgeFastPath adds the consequences of the workers to the description of an active fast-path run.
-func (d *WorkingCopyHolders) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
-	holders, areAll := d.holdersOf(x)
+func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
+	homeWorkers, areAll := d.homeWorkersOf(x)
 	if !areAll {
 		name := x.Group[slices.IndexFunc(x.Group, func(name string) bool { return d.Of(name) == nil })]
-		v.Lost = DescribeLostHolder(name)
+		v.Lost = DescribeLostHomeWorker(name)
 		return
 	}
-	if x.StoreInterval.Wanted == record.BySlowRound || slices.ContainsFunc(holders, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
+	if x.StoreInterval.Wanted == record.BySlowRound || slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
 		v.EndsWithRound = true
 	}
 }
 
 // CountFastPathMembers follows each change of a step. A fast-path run has no tasks, so Worker.Busy
 // needs the number of its members on each worker. No rule reads these numbers.
-func (d *WorkingCopyHolders) CountFastPathMembers(x *Step) {
+func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
 	if x.fastPathShows == x.StoreInterval.IsIn(record.OnFastPath) {
 		return
 	}
@@ -748,7 +748,7 @@ func (d *WorkingCopyHolders) CountFastPathMembers(x *Step) {
 
 // CountReturnedFastPathMembers follows the registration of a worker. A lost worker that returns
 // before the leader has given up its fast-path runs still holds their members.
-func (d *WorkingCopyHolders) CountReturnedFastPathMembers(w *record.Worker) {
+func (d *WorkingCopyHomes) CountReturnedFastPathMembers(w *record.Worker) {
 	for _, x := range d.Steps.Loops {
 		if !x.fastPathShows {
 			continue

@@ -13,26 +13,27 @@ import (
 	"farm/scheduler/since"
 )
 
-// A large namespace stays on its holder, even if the holder is busy and another worker has capacity. The holder gets the
-// task in advance, and returns it when the task has waited as long as a move would take. After MaxStays such
-// attempts, the task goes to any worker.
+// A large namespace stays on its home worker, even if the home worker is busy and another worker
+// has capacity. The home worker gets the task in advance, and returns it when the task has waited
+// as long as a move would take. After MaxStays such attempts, the task goes to any worker.
 //
 // That rule alone could leave all large namespaces on one worker, where they wait for each other in every step.
 // So a namespace also moves if that spreads the large namespaces more evenly, and if the next steps will repay the
 // move. Each such move reduces the imbalance, so the namespaces stop moving.
 
 const (
-	MaxStays      = 2   // attempts of a task that wait on a busy holder, without failed attempts
+	MaxStays      = 2   // attempts of a task that wait on a busy home worker, without failed attempts
 	repayingSteps = 100 // steps whose saved waits must repay a move
 )
 
 // LostWith returns the namespaces whose placement ends with the loss of a worker. tasks are the tasks of that worker.
 //
-// From the level LastingHolders, these are only the namespaces in which it runs tasks. The others, which can be all
-// namespaces, keep naming their holder. No other incarnation matches that name, so their next task begins a new epoch.
-// If the same incarnation returns first, it continues as after a broken connection.
+// From the level LastingHomeWorkers, these are only the namespaces in which it runs tasks. The
+// others, which can be all namespaces, keep naming their home worker. No other incarnation matches
+// that name, so their next task begins a new epoch. If the same incarnation returns first, it
+// continues as after a broken connection.
 func (d *Store) LostWith(w *record.Worker, tasks []*record.Task, level uint64) (lost []*record.Namespace) {
-	if level >= since.LastingHolders {
+	if level >= since.LastingHomeWorkers {
 		for _, t := range tasks {
 			if d.Head(t.Home()) == t {
 				lost = append(lost, d.Get(t.Home()))
@@ -49,7 +50,8 @@ func (d *Store) LostWith(w *record.Worker, tasks []*record.Task, level uint64) (
 	return lost
 }
 
-// Place makes a worker the holder of a namespace without running tasks. A change of the worker begins a new epoch.
+// Place makes a worker the home worker of a namespace without running tasks. A change of the worker
+// begins a new epoch.
 func (d *Store) Place(n *record.Namespace, w *record.Worker, lastEpoch *uint64) {
 	if n.Worker != w.ID || n.Incarnation != w.Incarnation {
 		*lastEpoch++
@@ -59,10 +61,10 @@ func (d *Store) Place(n *record.Namespace, w *record.Worker, lastEpoch *uint64) 
 	}
 }
 
-// PreferHolder returns the worker for the first task of a namespace. chosen is the choice of the placement.
-// n and chosen can be nil.
-func (d *Store) PreferHolder(n *record.Namespace, t *record.Task, chosen *placement.Worker, prefer placement.Preference, level uint64) *placement.Worker {
-	h := prefer.Holder
+// PreferHomeWorker returns the worker for the first task of a namespace. chosen is the choice of
+// the placement. n and chosen can be nil.
+func (d *Store) PreferHomeWorker(n *record.Namespace, t *record.Task, chosen *placement.Worker, prefer placement.Preference, level uint64) *placement.Worker {
+	h := prefer.HomeWorker
 	wouldMove := chosen != nil && h != nil && h != chosen
 	if wouldMove && prefer.Bound {
 		return h
@@ -85,10 +87,11 @@ func (d *Store) PreferHolder(n *record.Namespace, t *record.Task, chosen *placem
 	return h
 }
 
-// spreadingPays reports whether a large namespace should leave its busy holder for a worker with fewer large namespaces.
+// spreadingPays reports whether a large namespace should leave its busy home worker for a worker
+// with fewer large namespaces.
 func (d *Store) spreadingPays(n *record.Namespace, o placement.Pool, from, to *record.Worker) bool {
 	fromSlots, toSlots := int64(from.Slots), int64(to.Slots)
-	fromLarge, toLarge := d.LargeOn[from.HolderKey()], d.LargeOn[to.HolderKey()]
+	fromLarge, toLarge := d.LargeOn[from.HomeWorkerKey()], d.LargeOn[to.HomeWorkerKey()]
 	crowded := fromLarge > fromSlots
 	spreads := (toLarge+1)*fromSlots < fromLarge*toSlots
 	wait := from.AverageIn(o) * int64(from.Place.LoadIn(o)) / fromSlots
@@ -113,14 +116,14 @@ func (d *Store) AdaptLarge(level uint64) {
 	}
 }
 
-// countLarge updates LargeOn after a change of the size or the holder of a namespace.
+// countLarge updates LargeOn after a change of the size or the home worker of a namespace.
 func (d *Store) countLarge(n *record.Namespace) {
-	var was, is record.HolderKey
+	var was, is record.HomeWorkerKey
 	if n.CountedOn != nil {
 		was = *n.CountedOn
 	}
 	if n.Bytes >= d.LargeBytes {
-		is = record.HolderKey{Worker: n.Worker, Incarnation: n.Incarnation}
+		is = record.HomeWorkerKey{Worker: n.Worker, Incarnation: n.Incarnation}
 	}
 	if is == was {
 		return

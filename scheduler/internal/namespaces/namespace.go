@@ -165,20 +165,21 @@ func (d *Store) Footprint() uint64 {
 // Only apply and clear change items. They keep the sizes in the Namespace, the undo records and the
 // references to chunks in step with them. Neither can fail, so a command checks all its changes first.
 //
-// A Namespace also has the line of its tasks and its holder. Those belong to the life of a task (see
-// TaskState), which decides when a change has its turn.
+// A Namespace also has the line of its tasks and its home worker. Those belong to the life of a
+// task (see TaskState), which decides when a change has its turn.
 //
-// There can be a million namespaces, and the log waits for each command and query. So only Load may visit all of them,
-// the loss of a worker below the level LastingHolders, and the raise to the level SmallerStays.
+// There can be a million namespaces, and the log waits for each command and query. So only Load may
+// visit all of them, the loss of a worker below the level LastingHomeWorkers, and the raise to the
+// level SmallerStays.
 type Store struct {
 	Rec        record.Records
 	chunks     *blobs.ChunkStore
 	ByName     map[string]*record.Namespace
 	NameBytes  int // of the keys of ByName
 	Dirty      []*record.Namespace
-	dropped    int64                      // see DroppedKey
-	LargeOn    map[record.HolderKey]int64 // number of large namespaces by their holder, see holder.go
-	LargeBytes uint64                     // size from which a namespace is large
+	dropped    int64                          // see DroppedKey
+	LargeOn    map[record.HomeWorkerKey]int64 // number of large namespaces by their home worker, see holder.go
+	LargeBytes uint64                         // size from which a namespace is large
 
 	// ChangedBytes grows with each record that a change writes or deletes. It begins at 0 after
 	// Load, so rules use only differences. See scheduler/budget.go.
@@ -191,7 +192,7 @@ type Store struct {
 }
 
 func NewNamespaceStore(rec record.Records, chunks *blobs.ChunkStore) Store {
-	return Store{Rec: rec, chunks: chunks, ByName: map[string]*record.Namespace{}, LargeOn: map[record.HolderKey]int64{},
+	return Store{Rec: rec, chunks: chunks, ByName: map[string]*record.Namespace{}, LargeOn: map[record.HomeWorkerKey]int64{},
 		LargeBytes: resources.CostlyMoveBytes, Usage: newNamespaceUsage()}
 }
 

@@ -87,7 +87,7 @@ func appeal(free, unkept int) int {
 func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worker) {
 	takes := func(w *Worker) bool { return w.hasCapacity() && !w.isKeptFrom(t, prefer) }
 	appealOf := func(w *Worker) int { return appeal(w.freeSlots(), w.unkept(t, prefer.Loop)) }
-	h := prefer.Holder
+	h := prefer.HomeWorker
 	canStay := h != nil && g.has(h) && takes(h)
 	if canStay && appealOf(h) > 0 {
 		return h
@@ -125,7 +125,7 @@ func (p *Placement) firstBesideKeeps(t *Task, prefer Preference) *Worker {
 	takes := func(w *Worker) bool { return w.canStart(r, p.now) && !w.isKeptFrom(t, prefer) }
 	takesUnkept := func(w *Worker) bool { return takes(w) && w.unkept(t, prefer.Loop) > 0 }
 	for _, accept := range []func(*Worker) bool{takesUnkept, takes} {
-		if h := prefer.Holder; h != nil && g.has(h) && accept(h) {
+		if h := prefer.HomeWorker; h != nil && g.has(h) && accept(h) {
 			return h
 		}
 		s := search{needs: r.needs(p.now), accept: accept, extent: func(n *node) *extent { return &n.free }, cost: func(*node) int64 { return 0 }}

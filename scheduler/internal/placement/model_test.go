@@ -29,11 +29,11 @@ type modelWorker struct {
 type modelTask struct {
 	task Task // the model does not read it
 	Demand
-	job      string
-	priority int32
-	order    uint64
-	alone    bool
-	holder   *modelWorker
+	job        string
+	priority   int32
+	order      uint64
+	alone      bool
+	homeWorker *modelWorker
 
 	candidate, deferred bool
 	worker              *modelWorker // nil unless it is booked
@@ -95,8 +95,8 @@ func (m *model) workerFor(t *modelTask) *modelWorker {
 		}
 		return m.free(b) - m.free(a)
 	})
-	if slices.Contains(open, t.holder) && (m.free(t.holder) > 0 || m.free(best) <= 0) {
-		return t.holder
+	if slices.Contains(open, t.homeWorker) && (m.free(t.homeWorker) > 0 || m.free(best) <= 0) {
+		return t.homeWorker
 	}
 	return best
 }

@@ -142,14 +142,14 @@ func (p *Placement) nextInOrder(fair bool) *Task {
 
 // Preference influences the choice of a worker.
 type Preference struct {
-	Holder *Worker // worker that has the data of the task, or nil
-	Alone  bool    // the task must run alone
+	HomeWorker *Worker // worker that has the data of the task, or nil
+	Alone      bool    // the task must run alone
 	// Unwanted has the IDs of workers that get the task only if no other one has capacity.
 	Unwanted []string
 	Until    int64 // log time before which a worker that ends is unwanted too
 
 	Loop  Loop // whose kept slots the task can use
-	Bound bool // the caller gives the task to its holder, even if another loop keeps its slots
+	Bound bool // the caller gives the task to its home worker, even if another loop keeps its slots
 	// Instant means that a bound task runs no code, so that it delays no other work.
 	Instant bool
 }
@@ -162,7 +162,7 @@ func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
 	case p.tenancy.keeps == 0, !t.Pool().IsOrdinary():
 	case !prefer.Bound:
 		return p.takeBesideKeeps(t, prefer)
-	case prefer.Holder != nil && prefer.Holder.putsOff(t, prefer):
+	case prefer.HomeWorker != nil && prefer.HomeWorker.putsOff(t, prefer):
 		p.Skip(t)
 		return nil
 	}
@@ -193,16 +193,16 @@ func (p *Placement) markFull(g *workerGroup) {
 	p.updateGroup(g)
 }
 
-// chooseWorker returns the worker for a candidate, or nil if none has capacity. A task stays
-// with its holder if that has a free slot, or if no worker has one. Otherwise the worker with
-// the most free slots gets the candidate, and the first one by ID among equals. A candidate that must
+// chooseWorker returns the worker for a candidate, or nil if none has capacity. A task stays with
+// its home worker if that has a free slot, or if no worker has one. Otherwise the worker with the
+// most free slots gets the candidate, and the first one by ID among equals. A candidate that must
 // run alone gets the worker with the lowest load instead.
 func (g *workerGroup) chooseWorker(prefer Preference) *Worker {
 	best := g.freest()
 	if prefer.Alone {
 		best = g.leastLoaded()
 	}
-	if h := prefer.Holder; h != nil && g.has(h) && h.hasCapacityIn(g.pool) && g.keeps(h, best) {
+	if h := prefer.HomeWorker; h != nil && g.has(h) && h.hasCapacityIn(g.pool) && g.keeps(h, best) {
 		return h
 	}
 	return best

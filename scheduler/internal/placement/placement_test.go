@@ -56,20 +56,20 @@ func TestSpareSetsAreFew(t *testing.T) {
 
 func TestChoiceOfWorker(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		loads  [2]int // of worker a with 2 slots and worker b with 4
-		holder string
-		alone  bool
-		want   string
+		name       string
+		loads      [2]int // of worker a with 2 slots and worker b with 4
+		homeWorker string
+		alone      bool
+		want       string
 	}{
 		{name: "most free slots", want: "b"},
 		{name: "first ID among equals", loads: [2]int{0, 2}, want: "a"},
 		{name: "lowest load for a task that runs alone", loads: [2]int{0, 1}, alone: true, want: "a"},
-		{name: "holder with a free slot", loads: [2]int{1, 0}, holder: "a", want: "a"},
-		{name: "free slot before a busy holder", loads: [2]int{2, 3}, holder: "a", want: "b"},
-		{name: "busy holder if all are busy", loads: [2]int{3, 4}, holder: "a", want: "a"},
-		{name: "holder without room", loads: [2]int{4, 7}, holder: "a", want: "b"},
-		{name: "no room", loads: [2]int{4, 8}, holder: "a"},
+		{name: "holder with a free slot", loads: [2]int{1, 0}, homeWorker: "a", want: "a"},
+		{name: "free slot before a busy holder", loads: [2]int{2, 3}, homeWorker: "a", want: "b"},
+		{name: "busy holder if all are busy", loads: [2]int{3, 4}, homeWorker: "a", want: "a"},
+		{name: "holder without room", loads: [2]int{4, 7}, homeWorker: "a", want: "b"},
+		{name: "no room", loads: [2]int{4, 8}, homeWorker: "a"},
 	} {
 		p := New(newMemoryStore())
 		prefer := Preference{Alone: c.alone}
@@ -80,8 +80,8 @@ func TestChoiceOfWorker(t *testing.T) {
 				p.Join(running, Demand{})
 				p.Book(Booking{Task: running, Worker: w})
 			}
-			if id == c.holder {
-				prefer.Holder = w
+			if id == c.homeWorker {
+				prefer.HomeWorker = w
 			}
 		}
 		addTask(p, 1, Demand{})

@@ -106,15 +106,17 @@ func (w *Worker) hasCapacityIn(o Pool) bool {
 	return w.takes() && w.accepts() && use.load < int(o.Slots)+w.computingIn(o)*use.ahead
 }
 
-// keeps reports whether a task stays with its holder, which has capacity, although another worker is the best one.
-func (g *workerGroup) keeps(holder, best *Worker) bool {
+// keeps reports whether a task stays with its home worker, which has capacity, although another
+// worker is the best one.
+func (g *workerGroup) keeps(homeWorker, best *Worker) bool {
 	o := g.pool
 	if o.IsOrdinary() {
-		return holder.freeSlots() > 0 || best.freeSlots() <= 0
+		return homeWorker.freeSlots() > 0 || best.freeSlots() <= 0
 	}
-	// A free slot of a pool promises no free processor. So the holder may only lead by what it can do at once or in advance.
-	lead := holder.LoadIn(o) - best.LoadIn(o)
-	return lead < holder.computingIn(o)*(1+holder.pools[o.Name].ahead)
+	// A free slot of a pool promises no free processor. So the home worker may only lead by what it
+	// can do at once or in advance.
+	lead := homeWorker.LoadIn(o) - best.LoadIn(o)
+	return lead < homeWorker.computingIn(o)*(1+homeWorker.pools[o.Name].ahead)
 }
 
 // WaitingFor returns the next candidate of each subqueue that lacks only a slot of the pool, and could run on the worker.

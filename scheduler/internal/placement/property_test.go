@@ -175,7 +175,7 @@ func (d *driver) submit() {
 		t.Turns.OfOwner = Share{Owner: pick(d, []string{"ann", "bob", "cy"}), Queue: t.queue()}
 	}
 	if d.one(2) {
-		t.holder = pick(d, d.workers)
+		t.homeWorker = pick(d, d.workers)
 	}
 	d.tasks = append(d.tasks, t)
 	if t.Key != "" && d.keys[t.key()] == nil {
@@ -286,8 +286,8 @@ func (d *driver) assign() error {
 	for next := d.p.Next(d.fair); next != nil; next = d.p.Next(d.fair) {
 		t := next.Owner.(*modelTask)
 		prefer := Preference{Alone: t.alone}
-		if slices.Contains(d.workers, t.holder) {
-			prefer.Holder = &t.holder.Worker
+		if slices.Contains(d.workers, t.homeWorker) {
+			prefer.HomeWorker = &t.homeWorker.Worker
 		}
 		got, want := d.p.Take(next, prefer), d.workerFor(t)
 		switch {

@@ -198,7 +198,7 @@ func (p *Placement) mayHaveCapacity(sub *subqueue) bool {
 // chooseFor is like workerGroup.chooseWorker for a subqueue with a requirement.
 func (p *Placement) chooseFor(sub *subqueue, prefer Preference) *Worker {
 	g, canStart := sub.needs.group, func(w *Worker) bool { return w.canStart(sub.requirement, p.now) }
-	if h := prefer.Holder; h != nil && g.has(h) && canStart(h) {
+	if h := prefer.HomeWorker; h != nil && g.has(h) && canStart(h) {
 		return h
 	}
 	return g.emptiestFor(p.firstWithCapacity(sub), prefer, canStart)

@@ -197,16 +197,17 @@ func requestOf(id string, body []byte, o *record.TaskOptions) (q ledger.Request)
 	return q
 }
 
-// AnswerTask lets the receipts decide about a client's submission. holder is the task with its ID, or nil.
-// If isAnswered is false, the usual rules go on with the returned holder, which is nil if its ID is free again.
+// AnswerTask lets the receipts decide about a client's submission. homeWorker is the task with its
+// ID, or nil. If isAnswered is false, the usual rules go on with the returned holder, which is nil
+// if its ID is free again.
 //
 // A receipt revives its expired task, so that all calls which name the task find it as after its success.
 // A set needs no task. The leader asks for its receipt by a submission without a body, because the variable
 // may have another type by now. The code is Stale if it has taken the wrong one of these two ways.
-func (b *Book) AnswerTask(c *record.Submit, holder *record.Task, by *record.Token, at record.Moment) (r record.Result, _ *record.Task, isAnswered bool) {
+func (b *Book) AnswerTask(c *record.Submit, homeWorker *record.Task, by *record.Token, at record.Moment) (r record.Result, _ *record.Task, isAnswered bool) {
 	key := b.submissionKey(c)
 	if key == "" {
-		return r, holder, false
+		return r, homeWorker, false
 	}
 	request, _ := SplitSetID(c.ID)
 	receipt := b.FindOfTask(c.Namespace, key, request)
@@ -215,16 +216,16 @@ func (b *Book) AnswerTask(c *record.Submit, holder *record.Task, by *record.Toke
 		return record.Refuse(record.Stale, "the receipt of the set has changed meanwhile"), nil, true
 	}
 	if !hasRun {
-		return r, b.holderWithoutReceipt(c, key, holder, at), false
+		return r, b.holderWithoutReceipt(c, key, homeWorker, at), false
 	}
-	isOriginal := holder != nil && holder.Namespace == c.Namespace && holder.State == record.Succeeded
+	isOriginal := homeWorker != nil && homeWorker.Namespace == c.Namespace && homeWorker.State == record.Succeeded
 	if (!isOriginal || request != "") && !receipt.Request.Equal(requestOf(c.ID, c.Body, c.Options)) {
 		const text = "task %s exists and has succeeded, but with different work: use another ID only for new work, because the same work would then run twice"
 		return record.Refuse(record.Conflict, text, c.ID), nil, true
 	}
-	isTaken := holder != nil && !isOriginal && request == "" && !b.Retention.YieldsToReceipt(holder, c.Namespace, at)
+	isTaken := homeWorker != nil && !isOriginal && request == "" && !b.Retention.YieldsToReceipt(homeWorker, c.Namespace, at)
 	if isTaken {
-		return r, holder, false
+		return r, homeWorker, false
 	}
 	if c.Step == "" { // the command of a step has done that for all its parts
 		b.skipTask(c.Namespace, receipt)
@@ -233,9 +234,9 @@ func (b *Book) AnswerTask(c *record.Submit, holder *record.Task, by *record.Toke
 	case request != "":
 		return record.Result{Code: record.Duplicate}, nil, true
 	case isOriginal:
-		return r, holder, false
-	case holder != nil:
-		b.Retention.ForgetFinished(holder, at)
+		return r, homeWorker, false
+	case homeWorker != nil:
+		b.Retention.ForgetFinished(homeWorker, at)
 	}
 	return r, b.revive(c, receipt, by, at), false
 }
@@ -276,18 +277,18 @@ func (b *Book) FindOfTask(namespace, key, request string) *ledger.Receipt {
 }
 
 // holderWithoutReceipt removes the task with the ID of a submission if its effect is gone. It returns the task otherwise.
-func (b *Book) holderWithoutReceipt(c *record.Submit, key string, holder *record.Task, at record.Moment) *record.Task {
-	if holder == nil || c.Step != "" || !b.HasLostReceipt(holder) || b.Retention.Needed(holder.ID, at) {
-		return holder
+func (b *Book) holderWithoutReceipt(c *record.Submit, key string, homeWorker *record.Task, at record.Moment) *record.Task {
+	if homeWorker == nil || c.Step != "" || !b.HasLostReceipt(homeWorker) || b.Retention.Needed(homeWorker.ID, at) {
+		return homeWorker
 	}
-	author, x := ledger.Author(key, holder.Namespace), b.Steps.Find(holder.ID)
-	if holder.LedgerFacts().Escaped || b.outlives(author, x) {
-		if l := b.Of(holder.Namespace); l != nil {
+	author, x := ledger.Author(key, homeWorker.Namespace), b.Steps.Find(homeWorker.ID)
+	if homeWorker.LedgerFacts().Escaped || b.outlives(author, x) {
+		if l := b.Of(homeWorker.Namespace); l != nil {
 			l.NoteLack(author)
 		}
-		return holder
+		return homeWorker
 	}
-	b.Retention.ForgetFinished(holder, at)
+	b.Retention.ForgetFinished(homeWorker, at)
 	return nil
 }
 

@@ -199,7 +199,7 @@ type List struct {
 	Running   int                  // tasks of all workers
 	Lost      []record.LostAttempt // see TakeLost
 	UnseenEnd int64                // log time at which the next worker looks again for a folder; 0: never
-	MayBind   bool                 // a worker may have stopped taking new tasks, see WorkingCopyHolders
+	MayBind   bool                 // a worker may have stopped taking new tasks, see WorkingCopyHomes
 }
 
 func (l *List) index(id string) (int, bool) {
@@ -291,8 +291,8 @@ func (l *List) SetSlots(c *record.WorkerSlots) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// Holder returns the worker on which a namespace is placed, or nil. n can be nil.
-func (l *List) Holder(n *record.Namespace) *placement.Worker {
+// HomeWorker returns the worker on which a namespace is placed, or nil. n can be nil.
+func (l *List) HomeWorker(n *record.Namespace) *placement.Worker {
 	if n == nil || n.Worker == "" {
 		return nil
 	}

@@ -15,19 +15,20 @@ import (
 // returns within that time needs only its changes.
 const formerCopyTime = 10 * time.Second
 
-// recordHolder records that a worker has got a task of a namespace, so that all other copies are former ones.
-func (r *SessionTable) recordHolder(holder *Session, n *record.Namespace) {
+// recordHomeWorker records that a worker has got a task of a namespace, so that all other copies
+// are former ones.
+func (r *SessionTable) recordHomeWorker(homeWorker *Session, n *record.Namespace) {
 	if n == nil {
 		return
 	}
-	delete(holder.formerCopies, n.Name)
+	delete(homeWorker.formerCopies, n.Name)
 	if n.Bytes < resources.CostlyMoveBytes {
 		return
 	}
 	for _, x := range r.sessions { // the order does not matter
 		_, hasCopy := x.versions[n.Name]
 		_, isRecorded := x.formerCopies[n.Name]
-		if x != holder && hasCopy && !isRecorded {
+		if x != homeWorker && hasCopy && !isRecorded {
 			x.formerCopies[n.Name] = x.lastMessage
 		}
 	}
@@ -55,7 +56,7 @@ func (x *Session) forgetCopy(name string) {
 // answerIdleWorkingCopies tells the worker which of its idle working copies no task will continue.
 func (x *Session) answerIdleWorkingCopies(s *scheduler.State) {
 	for _, d := range x.idleWorkingCopies {
-		if s.WorkingCopyHolder(d.GetNamespace(), d.GetStretch()) != x.worker {
+		if s.WorkingCopyHomeWorker(d.GetNamespace(), d.GetStretch()) != x.worker {
 			x.link.Push(&api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: d}})
 		}
 	}

@@ -13,8 +13,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// newHolder returns a farm whose only worker w has one slot, and holds the namespaces n0, n1 and so on.
-func newHolder(t *testing.T, level uint64, namespaces, bytes int) *bulk {
+// newHomeWorker returns a farm whose only worker w has one slot, and holds the namespaces n0, n1
+// and so on.
+func newHomeWorker(t *testing.T, level uint64, namespaces, bytes int) *bulk {
 	b := newBulk(t)
 	b.state.Step(&record.RaiseLevel{Level: level})
 	for i := range namespaces {
@@ -30,12 +31,12 @@ func (b *bulk) start(ns string) *record.Task {
 	return b.state.Task(id)
 }
 
-func TestLargeNamespaceWaitsForItsHolder(t *testing.T) {
+func TestLargeNamespaceWaitsForItsHomeWorker(t *testing.T) {
 	for _, c := range []struct {
 		level        uint64
 		bytes, stays int
 	}{{since.StayingNamespaces, 30 << 20, namespaces.MaxStays}, {since.StayingNamespaces, 512 << 10, 0}, {since.StayingNamespaces - 1, 30 << 20, 0}} {
-		b := newHolder(t, c.level, 1, c.bytes)
+		b := newHomeWorker(t, c.level, 1, c.bytes)
 		b.start("")
 		b.state.Step(&record.WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
 		x, stays := b.start("n0"), 0
@@ -50,7 +51,7 @@ func TestLargeNamespaceWaitsForItsHolder(t *testing.T) {
 
 func TestSmallerNamespaceStaysFromItsLevel(t *testing.T) {
 	for level, want := range map[uint64]string{since.SmallerStays - 1: "idle", since.SmallerStays: "w"} {
-		b := newHolder(t, level, 0, 0)
+		b := newHomeWorker(t, level, 0, 0)
 		b.start("")
 		b.state.Step(&record.WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
 		if x := b.start("first"); x.Worker != want { // newBulk has given it 512 KiB
@@ -60,13 +61,13 @@ func TestSmallerNamespaceStaysFromItsLevel(t *testing.T) {
 }
 
 func TestRaisedLevelCountsSmallerNamespaces(t *testing.T) {
-	b := newHolder(t, since.SmallerStays-1, 3, 512<<10)
+	b := newHomeWorker(t, since.SmallerStays-1, 3, 512<<10)
 	b.complete("small", record.Delta{Put: []record.Item{{Key: "v/x", Value: make([]byte, 200<<10)}}})
 	check := func(when string, want int64) {
 		t.Helper()
 		b.state.Settle()
 		for name, s := range map[string]*State{"applied": b.state, "loaded": mustLoad(b.state.rec)} {
-			if got := s.namespaces.LargeOn[record.HolderKey{Worker: "w", Incarnation: 1}]; got != want {
+			if got := s.namespaces.LargeOn[record.HomeWorkerKey{Worker: "w", Incarnation: 1}]; got != want {
 				t.Errorf("%s the raise, the %s state counts %d large namespaces, want %d", when, name, got, want)
 			}
 		}
@@ -76,8 +77,8 @@ func TestRaisedLevelCountsSmallerNamespaces(t *testing.T) {
 	check("after", 4) // with the namespace of newBulk
 }
 
-func TestLargeNamespaceLeavesDrainingHolder(t *testing.T) {
-	b := newHolder(t, since.StayingNamespaces, 1, 30<<20)
+func TestLargeNamespaceLeavesDrainingHomeWorker(t *testing.T) {
+	b := newHomeWorker(t, since.StayingNamespaces, 1, 30<<20)
 	b.state.Step(&record.WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
 	b.state.Step(&record.DrainWorker{Worker: "w", Drain: true})
 	if x := b.start("n0"); x.Worker != "idle" {
@@ -89,7 +90,7 @@ func TestLargeNamespaceLeavesDrainingHolder(t *testing.T) {
 func TestLargeNamespacesSpreadAndStay(t *testing.T) {
 	for seed, took := range []int64{5e6, 30e6, 200e6} {
 		rnd := rand.New(rand.NewPCG(uint64(seed), 0))
-		b := newHolder(t, since.StayingNamespaces, 8, 30<<20)
+		b := newHomeWorker(t, since.StayingNamespaces, 8, 30<<20)
 		b.state.Step(&record.WorkerUp{Worker: "x", Incarnation: 1, Slots: 1})
 		b.state.Step(&record.WorkerUp{Worker: "y", Incarnation: 1, Slots: 1})
 		before := b.state.Epoch
@@ -110,7 +111,7 @@ func TestLargeNamespacesSpreadAndStay(t *testing.T) {
 			}
 		}
 		held := b.state.namespaces.LargeOn
-		if moves := b.state.Epoch - before; moves > 8 || max(held[record.HolderKey{Worker: "w", Incarnation: 1}], held[record.HolderKey{Worker: "x", Incarnation: 1}], held[record.HolderKey{Worker: "y", Incarnation: 1}]) != 3 {
+		if moves := b.state.Epoch - before; moves > 8 || max(held[record.HomeWorkerKey{Worker: "w", Incarnation: 1}], held[record.HomeWorkerKey{Worker: "x", Incarnation: 1}], held[record.HomeWorkerKey{Worker: "y", Incarnation: 1}]) != 3 {
 			t.Errorf("steps of %d ns: after %d moves the workers hold %v", took, moves, held)
 		}
 	}
@@ -126,7 +127,7 @@ func TestLargeVariableNeedsItsLevel(t *testing.T) {
 		{since.LargeVariables, record.MaxValueBytes, record.Succeeded},
 		{since.LargeVariables, record.MaxValueBytes + chunk.MaxBytes, record.Failed},
 	} {
-		b := newHolder(t, c.level, 0, 0)
+		b := newHomeWorker(t, c.level, 0, 0)
 		if x := b.complete("n", record.Delta{Put: []record.Item{{Key: "v/x", Manifest: b.manifest(c.bytes / chunk.MaxBytes)}}}); x.State != c.want {
 			t.Errorf("%+v: %s %q", c, x.State, x.Causes)
 		}
@@ -134,10 +135,10 @@ func TestLargeVariableNeedsItsLevel(t *testing.T) {
 }
 
 func TestEarlyWorkerGetsNoLargeVariable(t *testing.T) {
-	if x := newHolder(t, since.LargeVariables, 1, record.EarlyVariableBytes).start("n0"); x.Worker != "w" {
+	if x := newHomeWorker(t, since.LargeVariables, 1, record.EarlyVariableBytes).start("n0"); x.Worker != "w" {
 		t.Errorf("with a variable that every worker can load, the task is %s", x.State)
 	}
-	b := newHolder(t, since.LargeVariables, 1, record.EarlyVariableBytes+chunk.MaxBytes)
+	b := newHomeWorker(t, since.LargeVariables, 1, record.EarlyVariableBytes+chunk.MaxBytes)
 	id := b.start("n0").ID
 	b.state.Settle()
 	b.state = mustLoad(b.state.rec)
