@@ -313,7 +313,7 @@ func (n *Node) stop(ctx context.Context) error {
 		n.health.Shutdown()
 	}
 	began := time.Now()
-	storing, release := context.WithTimeout(ctx, store.StorePatience)
+	storing, release := context.WithTimeout(ctx, store.StoreTimeout)
 	defer release()
 	if wasServing {
 		n.life.Go(func() { n.holdLoops(release) })

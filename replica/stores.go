@@ -22,8 +22,9 @@ const (
 	storePoll      = 20 * time.Millisecond
 	// answerTime is the time in which the answer to a report reaches its worker.
 	answerTime = 200 * time.Millisecond
-	// leaderPatience is the time for which the requests can fail before the node assumes that the majority has gone.
-	leaderPatience = 3 * time.Second
+	// leaderTimeout is the time for which the requests can fail before the node assumes that the
+	// majority has gone.
+	leaderTimeout = 3 * time.Second
 )
 
 // holdLoops repeats the request for stores until the node has stopped. It calls release, perhaps several
@@ -41,7 +42,7 @@ func (n *Node) holdLoops(release func()) {
 			answered, pause = time.Now(), store.StoreRequestEvery
 		case err == nil:
 			answered = time.Now()
-		case time.Since(answered) >= leaderPatience:
+		case time.Since(answered) >= leaderTimeout:
 			release()
 		}
 	}

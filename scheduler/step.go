@@ -37,7 +37,7 @@ func (s *State) advanceStep(x *loops.Step) {
 	if isDue := x.Wake != 0 && x.Wake <= s.Clock; isDue && s.mayDo(record.Stepping) {
 		x.CheckAllGates() // an event has come before wakeSteps, and takes its place
 	}
-	if x.IsIdle() && x.Active+record.ClientPatience <= s.Clock {
+	if x.IsIdle() && x.Active+record.ClientGracePeriod <= s.Clock {
 		x.Seal()
 	}
 	if x.StoreInterval.Phase == record.Discarding {

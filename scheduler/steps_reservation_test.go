@@ -439,8 +439,8 @@ func TestSlotReservationOutlastsALongPause(t *testing.T) {
 	forEachLoop(t, func(t *testing.T, x simulation) {
 		f := beginLoop(t, x)
 		f.openMap(8, hour, -2, nil)
-		f.submitTaking(2*loops.SteerPatience, &record.Submit{ID: "analysis", Namespace: "l-0"})
-		f.run(2*loops.SteerPatience + record.Second)
+		f.submitTaking(2*loops.SteerGracePeriod, &record.Submit{ID: "analysis", Namespace: "l-0"})
+		f.run(2*loops.SteerGracePeriod + record.Second)
 		f.wantState("analysis", record.Succeeded)
 		f.wantRunning("map", 0)
 	})

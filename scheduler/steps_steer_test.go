@@ -170,7 +170,7 @@ func TestStepOfADeadClientChangesNothing(t *testing.T) {
 		s.do(&record.OpenStep{ID: "up", Group: trio})
 		s.part("up", 0)
 		s.runToRound(5)
-		s.wait(loops.SteerPatience)
+		s.wait(loops.SteerGracePeriod)
 		s.runToRound(7)
 		s.wantState("up-0", record.Cancelled)
 		s.do(&record.OpenStep{ID: "up", Group: trio})
@@ -231,7 +231,7 @@ func TestPauseWaitsForTheNextTryOfASet(t *testing.T) {
 					create("set.1")
 					s.wantState("set.1", record.Succeeded)
 				} else {
-					s.wait(loops.SteerPatience)
+					s.wait(loops.SteerGracePeriod)
 				}
 				s.wantSuccess()
 			})
@@ -311,7 +311,7 @@ func TestSetReachesARoundThatWaitsForIt(t *testing.T) {
 			s.put("go", "c0", "v/go", "true")
 			if imports != nil {
 				s.wantState("go", record.Queued)
-				s.wait(record.ClientPatience)
+				s.wait(record.ClientGracePeriod)
 			}
 			s.wantState("go", record.Succeeded)
 			s.wantState(part.ID, record.Running)

@@ -70,7 +70,7 @@ func TestStepsWakeInPortions(t *testing.T) {
 	s.do(&record.OpenStep{ID: "a", Group: trio})
 	s.part("a", 0)
 	s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, 100)...))
-	s.wait(record.ClientPatience)
+	s.wait(record.ClientGracePeriod)
 	if open := len(s.state.steps.Open); open < 2*perEntry {
 		t.Fatalf("one entry leaves only %d steps open", open)
 	}

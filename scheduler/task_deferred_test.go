@@ -79,7 +79,7 @@ func TestStepsOfDeadClientsDoNotWaitForEachOther(t *testing.T) {
 	s.runAll()
 	s.wantLog("c1", ">")
 	for range 2 { // the end of the first wait lets the part of the second step run
-		s.wait(record.ClientPatience)
+		s.wait(record.ClientGracePeriod)
 		s.runAll()
 	}
 	s.wantLog("c1", "> s0c0 bc0 s1")

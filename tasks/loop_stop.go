@@ -16,8 +16,8 @@ import (
 // its last round. But that round may never end. The wait therefore lasts only as long as the round should
 // take, judging by the rounds before it. It begins anew whenever the loop shows progress.
 const (
-	// stopPatience is the time for which a stop waits beyond twice the duration of a recent round.
-	stopPatience = 10 * time.Second
+	// stopTimeout is the time for which a stop waits beyond twice the duration of a recent round.
+	stopTimeout = 10 * time.Second
 	// maxStopWait limits the whole wait.
 	maxStopWait = 5 * time.Minute
 	// silentStopWait is the time after which the user learns what the stop waits for.
@@ -85,7 +85,7 @@ func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)
 func (c *Client) awaitStop(ctx context.Context, x *api.Step, watch func(*Loop)) *api.Step {
 	ctx, done := context.WithTimeout(ctx, maxStopWait)
 	defer done()
-	limit := stopPatience + 2*time.Duration(x.GetRoundTime())
+	limit := stopTimeout + 2*time.Duration(x.GetRoundTime())
 	patience := time.AfterFunc(limit, done)
 	defer patience.Stop()
 	watch = explainingStop(ctx, watch)

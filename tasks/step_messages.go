@@ -171,8 +171,8 @@ func (s *step) awaitMessages(ctx context.Context, ids []string, isComplete bool)
 
 // Times after which a step explains why it does not end.
 const (
-	blockedPatience = time.Second      // all its remaining messages wait in farm.Wait
-	messagePatience = 30 * time.Second // they have outlasted the parts, as those of objects that never stop sending do
+	blockedGracePeriod = time.Second      // all its remaining messages wait in farm.Wait
+	messageGracePeriod = 30 * time.Second // they have outlasted the parts, as those of objects that never stop sending do
 )
 
 // messageWait follows the messages of a step after the end of its parts.
@@ -189,10 +189,10 @@ func (w *messageWait) remark(m Messages, now time.Time) string {
 	}
 	switch {
 	case w.toldBlocked:
-	case now.Sub(w.active) >= blockedPatience:
+	case now.Sub(w.active) >= blockedGracePeriod:
 		w.toldBlocked = true
 		return fmt.Sprintf("all remaining messages of step %s (%d) wait in farm.Wait, so the step ends only after other work has released them", w.step, m.Due)
-	case !w.toldLong && now.Sub(w.began) >= messagePatience:
+	case !w.toldLong && now.Sub(w.began) >= messageGracePeriod:
 		w.toldLong = true
 		return fmt.Sprintf("the parts of step %s have ended, and it still waits for messages (%d)", w.step, m.Due)
 	}

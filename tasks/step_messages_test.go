@@ -14,12 +14,12 @@ func TestStepExplainsItsWaitOnce(t *testing.T) {
 		due, blocked int
 		want         string
 	}{
-		{at: blockedPatience, due: 2, blocked: 1},
-		{at: blockedPatience + 1, due: 2, blocked: 2},
-		{at: messagePatience, due: 2, want: "still waits"},
-		{at: 2 * messagePatience, due: 2},
-		{at: 3 * messagePatience, due: 2, blocked: 2, want: "farm.Wait"},
-		{at: 4 * messagePatience, due: 2, blocked: 2},
+		{at: blockedGracePeriod, due: 2, blocked: 1},
+		{at: blockedGracePeriod + 1, due: 2, blocked: 2},
+		{at: messageGracePeriod, due: 2, want: "still waits"},
+		{at: 2 * messageGracePeriod, due: 2},
+		{at: 3 * messageGracePeriod, due: 2, blocked: 2, want: "farm.Wait"},
+		{at: 4 * messageGracePeriod, due: 2, blocked: 2},
 	} {
 		got := w.remark(Messages{Due: c.due, blocked: c.blocked}, began.Add(c.at))
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {

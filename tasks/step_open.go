@@ -216,13 +216,13 @@ func (s *step) takeIDs(x *api.Step) {
 	}
 }
 
-// farmPatience is the time for which messages wait for a part that the client has not submitted.
-const farmPatience = time.Minute
+// farmTimeout is the time for which messages wait for a part that the client has not submitted.
+const farmTimeout = time.Minute
 
 // warnIfOvertaken adds a notice if messages have run before a part. The farm permits that only after
 // a failure, or after its patience has ended. A step with receipts holds its messages back instead.
 func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
-	isLate := s.isRepeated || time.Since(began.Round(0)) >= farmPatience // the wall clock includes a suspension
+	isLate := s.isRepeated || time.Since(began.Round(0)) >= farmTimeout // the wall clock includes a suspension
 	if !s.isRecorded || !isLate {
 		return
 	}

@@ -126,15 +126,15 @@ func (s *step) submit(ctx context.Context, p *stepPart, hasReader bool, endTurn 
 	return nil, nil
 }
 
-// creditPatience is the longest time for which a submission waits for credit.
-const creditPatience = time.Second
+// creditTimeout is the longest time for which a submission waits for credit.
+const creditTimeout = time.Second
 
 // takeCredit takes credit for a submission that waits for its result, and reports whether it has
 // got any. If the budget is used up, only a step that exceeds the budget by itself waits, because
 // its own results return credit.
 //
 // That wait could last for ever. Suppose that the first tasks hold all credit, and wait for a
-// change by the last task, which is not submitted yet. So after one wait of creditPatience in vain,
+// change by the last task, which is not submitted yet. So after one wait of creditTimeout in vain,
 // the step stops waiting for credit.
 func (s *step) takeCredit(ctx context.Context, size int64) bool {
 	if s.c.stepCredit.TryAcquire(size) {
@@ -144,7 +144,7 @@ func (s *step) takeCredit(ctx context.Context, size int64) bool {
 	if !exceedsBudget || s.isSlow.Load() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, creditPatience)
+	ctx, cancel := context.WithTimeout(ctx, creditTimeout)
 	defer cancel()
 	if s.c.stepCredit.Acquire(ctx, size) != nil {
 		s.isSlow.Store(true)

@@ -81,7 +81,7 @@ func TestStepWithRelativeDeadlineIsPaced(t *testing.T) {
 }
 
 func TestLargeStepNeedsReadsOnlyIfSlow(t *testing.T) {
-	for _, length := range []time.Duration{creditPatience / 10, 3 * creditPatience} {
+	for _, length := range []time.Duration{creditTimeout / 10, 3 * creditTimeout} {
 		faketime.Test(t, func(t *testing.T) {
 			var reads atomic.Int64
 			c := dialFake(t, Options{}, fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
@@ -101,7 +101,7 @@ func TestLargeStepNeedsReadsOnlyIfSlow(t *testing.T) {
 			}))
 			v, _ := c.Select(t.Context(), "c{1..4500}")
 			_, err := v.Exec(t.Context(), "1")
-			if isSlow := length > creditPatience; err != nil || isSlow != (reads.Load() > 0) {
+			if isSlow := length > creditTimeout; err != nil || isSlow != (reads.Load() > 0) {
 				t.Errorf("tasks of %v: %d reads and %v", length, reads.Load(), err)
 			}
 		})

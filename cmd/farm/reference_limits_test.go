@@ -164,7 +164,7 @@ var limitTables = []struct {
 		{"its open files", "internal/sandbox.MaxOpenFiles", "number"},
 		{"time for which a worker keeps an idle process of a program", "internal/worker/internal/program.IdleTime", "time"},
 		{"processes of a command", "internal/sandbox.MaxProcesses", "number"},
-		{"time for which an attempt waits for them after SIGKILL", "internal/sandbox.KillPatience", "time"},
+		{"time for which an attempt waits for them after SIGKILL", "internal/sandbox.KillTimeout", "time"},
 		{"one argument or variable of a command", "internal/command/argv.MaxArg", "bytes"},
 		{"its command line", "internal/command/argv.MaxBytes", "bytes"},
 		{"its variables", "internal/command/argv.MaxEnv", "bytes"},

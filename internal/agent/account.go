@@ -25,8 +25,8 @@ import (
 const (
 	// watchInterval is the time between two measurements while a large namespace is loaded or stored.
 	watchInterval = 10 * time.Millisecond
-	// deathPatience is the longest wait for the end of an evicted process.
-	deathPatience = 2 * time.Second
+	// deathGracePeriod is the longest wait for the end of an evicted process.
+	deathGracePeriod = 2 * time.Second
 	// staleTime is the idle time after which a process is evicted before larger ones.
 	staleTime = 10 * time.Second
 	// volatileBytes is the size from which an idle process can return enough garbage to be measured again.
@@ -213,7 +213,7 @@ func hasEnded(p Process) bool { return p.Private() == 0 }
 func (g *Agent) makeRoom() {
 	g.evict()
 	c := &g.account
-	for began := time.Now(); time.Since(began) < deathPatience; {
+	for began := time.Now(); time.Since(began) < deathGracePeriod; {
 		c.dying = slices.DeleteFunc(c.dying, hasEnded)
 		if len(c.dying) == 0 {
 			return

@@ -19,7 +19,7 @@ import (
 //   - An attempt that will store waits only for those that are storing, until the leader has their reports.
 //   - Any other attempt also waits for those that run, and for those that have begun to wait earlier.
 //   - An attempt outside a store interval also waits for the store of the working copies that are
-//     in its way. It leaves their loops a slot, and gives up after workingCopyPatience. No attempt
+//     in its way. It leaves their loops a slot, and gives up after workingCopyTimeout. No attempt
 //     in an interval waits for it meanwhile.
 
 const (
@@ -27,8 +27,8 @@ const (
 	turnInterval = 2 * time.Millisecond
 	// largeChange is the size in bytes of the variables from which their load or store needs a turn.
 	largeChange = 1 << 20
-	// workingCopyPatience is the longest wait for the store of a loop, which can be paused.
-	workingCopyPatience = time.Minute
+	// workingCopyTimeout is the longest wait for the store of a loop, which can be paused.
+	workingCopyTimeout = time.Minute
 )
 
 // awaitTurn waits until the claim of the entry fits, or until nobody is left who could free memory.
@@ -39,7 +39,7 @@ func (e *Entry) awaitTurn(stop func() bool) {
 	e.ticket = g.account.lastTicket
 	for began := time.Now(); !e.attempt.IsRead(); {
 		isShort := e.isLarge() && g.plannedBytes(e) > g.tracker.Limits.Plan()
-		e.awaitsWorkingCopies = isShort && time.Since(began) < workingCopyPatience && e.mayAwaitWorkingCopies()
+		e.awaitsWorkingCopies = isShort && time.Since(began) < workingCopyTimeout && e.mayAwaitWorkingCopies()
 		g.askForStores()
 		if !e.awaitsWorkingCopies && !e.mustLetPass(isShort) {
 			break

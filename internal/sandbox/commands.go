@@ -129,7 +129,7 @@ func startPair(protected protection) (*pair, error) {
 	if err != nil {
 		return nil, err
 	}
-	protected.MaxLandlock, protected.Patience = maxLandlock, killPatience
+	protected.MaxLandlock, protected.Patience = maxLandlock, killTimeout
 	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), theirs), link: l, protected: protected}
 	err = p.guard.Start()
 	_ = theirs.Close()

@@ -14,9 +14,10 @@ const (
 	MaxThreads   = 1024 // of a program, beyond two for each processor
 	MaxOpenFiles = 1024 // of a program
 	MaxProcesses = 4096 // of a command at the same time
-	// KillPatience is the time for which an attempt waits for the end of its killed processes. A process can wait for a
-	// file server that hangs. Without the sandbox it can also belong to another user.
-	KillPatience = 30 * time.Second
+	// KillTimeout is the time for which an attempt waits for the end of its killed processes. A
+	// process can wait for a file server that hangs. Without the sandbox it can also belong to
+	// another user.
+	KillTimeout = 30 * time.Second
 )
 
 // watchInterval is the time between two measurements of a program or command.
@@ -29,7 +30,7 @@ var (
 	ErrProcesses = fmt.Errorf("the command has more than %d processes at the same time", MaxProcesses)
 )
 
-// ErrSurvivor reports that a command has a process that SIGKILL has not ended for KillPatience.
+// ErrSurvivor reports that a command has a process that SIGKILL has not ended for KillTimeout.
 var ErrSurvivor = errors.New("the command has left a process that farm cannot end, such as one that sudo has started or that waits for a file server")
 
 // ErrSupervisor reports that the process which watched a command has died. The command is not to blame.

@@ -36,8 +36,8 @@ type sample struct {
 	binding     Binding // of the first process that has one
 }
 
-// killPatience lets tests shorten KillPatience.
-var killPatience = KillPatience
+// killTimeout lets tests shorten KillTimeout.
+var killTimeout = KillTimeout
 
 // killUntil kills the family until gone is closed. It returns false if patience has passed before; 0 means no limit.
 func killUntil(f family, gone <-chan struct{}, patience time.Duration) bool {

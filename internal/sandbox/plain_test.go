@@ -192,7 +192,7 @@ func TestProcessThatCannotBeKilled(t *testing.T) {
 		repeatOn(t, "no signals", "ProcessThatCannotBeKilled")
 		return
 	}
-	killPatience = time.Millisecond
+	killTimeout = time.Millisecond
 	m, out, c := newMachine(t), newOutput(t), plainCommands(t)
 	end := m.path("end")
 	cmd := m.script(out, "(until [ -e "+end+" ]; do sleep 0.05; done) &")

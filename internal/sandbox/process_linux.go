@@ -366,10 +366,10 @@ func (p *Process) ForgetCaught() {
 // Signal sends a signal, unless the process has ended.
 func (p *Process) Signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
 
-// Kill ends the process without waiting. Done follows within KillPatience.
+// Kill ends the process without waiting. Done follows within KillTimeout.
 func (p *Process) Kill() {
 	p.Signal(os.Kill)
-	p.killed.Do(func() { go p.awaitKill(killPatience) })
+	p.killed.Do(func() { go p.awaitKill(killTimeout) })
 }
 
 // Done returns a channel that is closed when the process has ended.

@@ -14,8 +14,8 @@ import (
 
 // A killed process stays until its tracer has seen its end. So a tracer stands in for a file server that hangs.
 func TestSurvivorInTheSandbox(t *testing.T) {
-	killPatience = time.Millisecond
-	defer func() { killPatience = KillPatience }()
+	killTimeout = time.Millisecond
+	defer func() { killTimeout = KillTimeout }()
 	m, out := newMachine(t), newOutput(t)
 	tree := must(m.commands(t, false).Start(m.script(out, "echo $$ >pid; exec sleep 600")))
 	defer tree.Kill()
@@ -45,8 +45,8 @@ func TestSurvivorInTheSandbox(t *testing.T) {
 }
 
 func TestProgramThatSurvivesSIGKILL(t *testing.T) {
-	killPatience = time.Millisecond
-	defer func() { killPatience = KillPatience }()
+	killTimeout = time.Millisecond
+	defer func() { killTimeout = KillTimeout }()
 	out := newOutput(t)
 	p := start(t, newMachine(t).program(out, "wait"))
 	out.pid(t)

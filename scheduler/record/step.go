@@ -58,8 +58,8 @@ const (
 	MaxOpenSteps = 100_000
 	MaxOpenLoops = 1000 // running, failed and stopped loops
 	MaxRounds    = 1_000_000_000
-	// ClientPatience is the time for which an idle step expects more from its client.
-	ClientPatience = 60 * Second
+	// ClientGracePeriod is the time for which an idle step expects more from its client.
+	ClientGracePeriod = 60 * Second
 )
 
 // StepLink makes a task a part or a message of a step. The step of a live task is always open.

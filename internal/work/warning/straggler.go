@@ -41,14 +41,14 @@ type Straggler struct {
 	FailedOn          string        // worker on which another attempt has failed meanwhile, or empty
 }
 
-// yieldPatience is the age below which a batch that will yield gets no advice for a hung machine.
-// Its age is about that of one input, and farm spreads the other inputs by itself.
-const yieldPatience = 2 * time.Minute
+// yieldGracePeriod is the age below which a batch that will yield gets no advice for a hung
+// machine. Its age is about that of one input, and farm spreads the other inputs by itself.
+const yieldGracePeriod = 2 * time.Minute
 
 // StragglerRemedy returns the remedies for a straggler. farm cannot tell slow inputs from a hung machine.
 func StragglerRemedy(o Straggler) string {
 	remedy := forSlowInputs(o)
-	if !o.WillYield || o.Age >= yieldPatience {
+	if !o.WillYield || o.Age >= yieldGracePeriod {
 		remedy += "; " + forHungMachine(o)
 	}
 	switch {

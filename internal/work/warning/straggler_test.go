@@ -23,7 +23,7 @@ func TestRemedy(t *testing.T) {
 }
 
 func TestRemedyForABatchThatWillYield(t *testing.T) {
-	for age, namesDrain := range map[time.Duration]bool{10 * time.Second: false, yieldPatience: true} {
+	for age, namesDrain := range map[time.Duration]bool{10 * time.Second: false, yieldGracePeriod: true} {
 		got := StragglerRemedy(Straggler{Node: "n", Inputs: 32, WillYield: true, Age: age})
 		if !strings.Contains(got, "free slots") || strings.Contains(got, "--chunk") || strings.Contains(got, "drain") != namesDrain {
 			t.Errorf("after %v, the remedy is: %s", age, got)

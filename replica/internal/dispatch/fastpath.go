@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// handOverPatience is the longest time for which the fast-path runs delay a change of the
+	// handOverTimeout is the longest time for which the fast-path runs delay a change of the
 	// leader.
-	handOverPatience = 3 * time.Second
-	handOverPoll     = 5 * time.Millisecond
+	handOverTimeout = 3 * time.Second
+	handOverPoll    = 5 * time.Millisecond
 	// handOverEcho is the time after a hand-over in which no fast-path run begins. The dispatcher
 	// learns only a moment later that it no longer leads. If it began a fast-path run meanwhile,
 	// the loop would lose its store interval.
@@ -51,7 +51,7 @@ func (d *Dispatcher) proposeForSessionTable(commands []record.Command) {
 func (d *Dispatcher) WithoutFastPaths(ctx context.Context, handOver func(context.Context) error) error {
 	d.addHandOvers(1)
 	defer func() { time.AfterFunc(handOverEcho, func() { d.addHandOvers(-1) }) }()
-	patience, cancel := context.WithTimeout(ctx, handOverPatience)
+	patience, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	for d.runsFastPaths() && background.Sleep(patience, handOverPoll) {
 	}

@@ -31,8 +31,8 @@ const (
 	answersPerTimeout = 100
 	// longWait is the wait after which a caller that leaves counts as a timeout.
 	longWait = time.Second
-	// workerPatience lets the workers connect to a new leader before their lack is a problem.
-	workerPatience = 2 * time.Second
+	// workerGracePeriod lets the workers connect to a new leader before their lack is a problem.
+	workerGracePeriod = 2 * time.Second
 )
 
 // method is a method of a deployment.
@@ -107,7 +107,7 @@ func (t *Table) Problems(s *scheduler.State, limited *record.Token, now time.Tim
 		next := &read{Request: Request{ReadObject: x.last}, version: &version{Deployment: s.DeploymentOf(x.last.Namespace)}}
 		if t.firstSuited(s, 0, next) != nil {
 			delete(t.unplaced, key)
-		} else if now.Sub(x.since) >= workerPatience {
+		} else if now.Sub(x.since) >= workerGracePeriod {
 			list = append(list, problem.FailingReads{Deployment: key.pattern, Method: key.name, NoWorker: true})
 		}
 	}

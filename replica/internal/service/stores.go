@@ -11,11 +11,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// These times replace store.StorePatience for a deployment that would drop finished rounds. It waits for
-// a store that has begun for much longer than for a round, which may hang.
+// These times replace store.StoreTimeout for a deployment that would drop finished rounds. It waits
+// for a store that has begun for much longer than for a round, which may hang.
 const (
-	deployPatience      = 25 * time.Second
-	deployStorePatience = time.Hour
+	deployTimeout      = 25 * time.Second
+	deployStoreTimeout = time.Hour
 )
 
 // storeWaits knows since when commands wait for stores. A client repeats a call that has no answer after a
@@ -34,7 +34,7 @@ func (w *storeWaits) renew(command string, now time.Time) time.Duration {
 	if w.byCommand == nil {
 		w.byCommand = map[string]storeWait{}
 	}
-	maps.DeleteFunc(w.byCommand, func(_ string, x storeWait) bool { return now.Sub(x.last) > store.StorePatience })
+	maps.DeleteFunc(w.byCommand, func(_ string, x storeWait) bool { return now.Sub(x.last) > store.StoreTimeout })
 	x, isKnown := w.byCommand[command]
 	if !isKnown {
 		x.began = now
@@ -83,9 +83,9 @@ func patienceFor(cmd record.Command, need record.NeededStores) (_ time.Duration,
 	deploy, isDeploy := cmd.(*record.Deploy)
 	switch {
 	case !isDeploy || deploy.Force || !need.HasRounds:
-		return store.StorePatience, true
+		return store.StoreTimeout, true
 	case need.Storing:
-		return deployStorePatience, false
+		return deployStoreTimeout, false
 	}
-	return deployPatience, false
+	return deployTimeout, false
 }

@@ -246,7 +246,7 @@ func (w *world) try(c *clientCall) {
 			}
 		})
 	}
-	send := func() { n.afterStores(c.cmd, w.now+storePatience, propose) }
+	send := func() { n.afterStores(c.cmd, w.now+storeTimeout, propose) }
 	n.after(w.randomDuration(w.rnd, 100*time.Microsecond, 5*time.Millisecond), send)
 	if !w.plan.Calm && w.rnd.IntN(10) == 0 { // the message arrives twice
 		n.after(w.randomDuration(w.rnd, 100*time.Microsecond, 50*time.Millisecond), send)

@@ -135,8 +135,8 @@ func (w *world) shutDown(back time.Duration) {
 		return
 	}
 	n := w.leader
-	w.faultsEnd = max(w.faultsEnd, w.now+storePatience)
-	n.afterStores(nil, w.now+storePatience, func() { w.withoutFastPaths(n, w.now+handOverTime, stop) })
+	w.faultsEnd = max(w.faultsEnd, w.now+storeTimeout)
+	n.afterStores(nil, w.now+storeTimeout, func() { w.withoutFastPaths(n, w.now+handOverTime, stop) })
 }
 
 // isInPlannedEnd reports whether the end of all faults would cut a planned end short.

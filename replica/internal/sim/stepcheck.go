@@ -264,10 +264,10 @@ func (c *checker) forgetLostMessages(ended *expectedTask) {
 
 // checkPartIsFirst checks a task of a plain step that has succeeded in a member.
 func (c *checker) checkPartIsFirst(k *expectedTask, position int) {
-	const clientPatience = int64(time.Minute)
+	const clientGracePeriod = int64(time.Minute)
 	x := k.step
 	if part := x.parts[position]; part == nil || part.final != record.Succeeded {
-		if !x.excused[position] && c.clock < x.opened+clientPatience {
+		if !x.excused[position] && c.clock < x.opened+clientGracePeriod {
 			c.w.fail("halo", "message %s runs in %s before the part of step %s", k.id, k.namespace, x.id)
 		}
 		x.overtaken[position] = true

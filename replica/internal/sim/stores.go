@@ -12,7 +12,7 @@ import (
 
 // Times as in package store.
 const (
-	storePatience     = time.Duration(record.DefaultDrainTimeout)
+	storeTimeout      = time.Duration(record.DefaultDrainTimeout)
 	storeRequestEvery = time.Duration(record.StoreHold) / 6
 	storePoll         = 10 * time.Millisecond
 )

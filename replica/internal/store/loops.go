@@ -13,8 +13,8 @@ import (
 // scheduler/internal/loops/drain.go.
 
 const (
-	// StorePatience is the time for which a command or the stop of a node waits for such stores.
-	StorePatience = time.Duration(record.DefaultDrainTimeout)
+	// StoreTimeout is the time for which a command or the stop of a node waits for such stores.
+	StoreTimeout = time.Duration(record.DefaultDrainTimeout)
 	// StoreRequestEvery is the time after which a request must be repeated to stay in force.
 	StoreRequestEvery = time.Duration(record.StoreHold) / 6
 	storePoll         = 10 * time.Millisecond

@@ -281,8 +281,8 @@ func (g *GroupGate) closeIfRunning(x *Step) {
 
 // reviewRound opens the gate if a round stands, and closes it otherwise.
 //
-// A round that waits for a namespace outside its group will probably continue without a change of the
-// group. Nobody can be sure of that, so the gate opens after ClientPatience.
+// A round that waits for a namespace outside its group will probably continue without a change of
+// the group. Nobody can be sure of that, so the gate opens after ClientGracePeriod.
 func (g *GroupGate) reviewRound(x *Step, now int64) {
 	h := &x.Steering
 	stands, awaitsOutside := g.judgeRound(x)
@@ -290,7 +290,7 @@ func (g *GroupGate) reviewRound(x *Step, now int64) {
 	case !stands || !awaitsOutside || x.NeedsRepair():
 		h.opensAt = 0
 	case h.opensAt == 0:
-		h.opensAt = now + record.ClientPatience
+		h.opensAt = now + record.ClientGracePeriod
 	}
 	switch opens := stands && h.opensAt <= now; {
 	case !opens:
@@ -360,13 +360,15 @@ func (l *Store) ReplacementAllowed(c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// A pause lasts as long as its work is in the lines of the members, because the next parts would wait there
-// anyway. For anything else it waits only SteerPatience after the last event: for the messages of a step
-// that have left the group or wait in farm.Wait, and for a set that the leader must plan again.
+// A pause lasts as long as its work is in the lines of the members, because the next parts would
+// wait there anyway. For anything else it waits only SteerGracePeriod after the last event: for the
+// messages of a step that have left the group or wait in farm.Wait, and for a set that the leader
+// must plan again.
 
 const (
-	// SteerPatience is the time for which a loop waits for a sign of life from a change of its group.
-	SteerPatience = record.ReservationLease
+	// SteerGracePeriod is the time for which a loop waits for a sign of life from a change of its
+	// group.
+	SteerGracePeriod = record.ReservationLease
 	// pauseReview is the time after which a pause looks at its work without an event.
 	pauseReview = record.Second
 )
@@ -540,7 +542,7 @@ func (g *GroupGate) survey(x *Step, now int64) (w waitingWork) {
 			add(t)
 			switch y := g.Steps.Of(t); {
 			case !t.IsPart() || !lacksParts[y]:
-			case y.Sealed || y.Active+SteerPatience <= now:
+			case y.Sealed || y.Active+SteerGracePeriod <= now:
 				w.abandoned = append(w.abandoned, t)
 			default:
 				w.isIncomplete = true
@@ -575,7 +577,7 @@ func (g *GroupGate) hasWork(x *Step, now int64) bool {
 	if g.findLine(x, isAwaited) {
 		return true
 	}
-	if p.active+SteerPatience <= now {
+	if p.active+SteerGracePeriod <= now {
 		return false
 	}
 	isLive := func(id string) bool {

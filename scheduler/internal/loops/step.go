@@ -408,7 +408,7 @@ func (x *Step) NextTimeout(now int64) int64 {
 	awaitsClient := x.Undone || (x.expected > 0 && x.IsIdle())
 	switch {
 	case awaitsClient && !x.Sealed:
-		return x.Active + record.ClientPatience
+		return x.Active + record.ClientGracePeriod
 	case x.IsStopped():
 		return x.Active + record.Retention
 	case x.Cut.at > now:

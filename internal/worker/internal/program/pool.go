@@ -19,9 +19,9 @@ const (
 	IdlePerSlot = openfiles.IdlePrograms
 	// idleCPU is the processor time after which a waiting process ends. A goroutine keeps computing in it.
 	idleCPU = 200 * time.Millisecond
-	// receiverPatience multiplies IdleTime and idleCPU for a process with a namespace. It takes longer to replace, and its
-	// garbage collector has more work.
-	receiverPatience = 30
+	// receiverGracePeriod multiplies IdleTime and idleCPU for a process with a namespace. It takes
+	// longer to replace, and its garbage collector has more work.
+	receiverGracePeriod = 30
 	// statefulProcessIdlePart divides the waiting time of a working copy's process to give the
 	// further processor time that it may use.
 	statefulProcessIdlePart = 4
@@ -115,17 +115,17 @@ func (e *Executor) hasExpired(p *process, now time.Time) bool {
 	waited, used := now.Sub(p.idleSince), p.meter.CPU()-p.cpu
 	switch {
 	case p.identity.isShared(): // it ends soon after a deployment, even if this worker gets no call of the new version
-		return waited > IdleTime || used > receiverPatience*idleCPU
+		return waited > IdleTime || used > receiverGracePeriod*idleCPU
 	case p.receiver == nil:
 		return waited > IdleTime || used > idleCPU
 	case p.isAbandoned():
 		return true
 	case p.keeps: // it can wait for days, and Go collects garbage every two minutes
-		return used > receiverPatience*idleCPU+waited/statefulProcessIdlePart
+		return used > receiverGracePeriod*idleCPU+waited/statefulProcessIdlePart
 	}
 	ns := p.receiver.namespace
 	vacated := ns.Items == nil || p.isOversized(subprocess.MaxOverhead(ns.ItemBytes, e.cfg.Limits.OverheadBytes))
-	return waited > receiverPatience*IdleTime || used > receiverPatience*idleCPU || vacated
+	return waited > receiverGracePeriod*IdleTime || used > receiverGracePeriod*idleCPU || vacated
 }
 
 // freeBookedMemory ends large waiting processes, unless they fit into the memory that no attempt has booked.

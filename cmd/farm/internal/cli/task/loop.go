@@ -37,8 +37,8 @@ func (a *actions) warnOfLoop(ctx context.Context, conn *connect.Connection, id s
 	return err
 }
 
-// problemPatience is the time after which the problem of a running loop deserves a message.
-const problemPatience = 3 * time.Second
+// problemGracePeriod is the time after which the problem of a running loop deserves a message.
+const problemGracePeriod = 3 * time.Second
 
 // showRounds shows the progress of a loop on a terminal, until the first call of end. A lasting
 // problem gets a message, which also reaches a log file.
@@ -59,7 +59,7 @@ func (a *actions) showRounds(ctx context.Context, news *view.LoopNews, folder *l
 		if l.Problem != problem {
 			problem, since = l.Problem, time.Now()
 		}
-		if problem != "" && problem != shown && time.Since(since) >= problemPatience {
+		if problem != "" && problem != shown && time.Since(since) >= problemGracePeriod {
 			shown = problem
 			defer bar.Pause()()
 			a.io.Message("loop %s does not continue: %s", l.ID, console.Visible(problem))

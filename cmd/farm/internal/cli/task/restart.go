@@ -108,12 +108,13 @@ func isInterrupted(earlier *tasks.Info, namespace string) bool {
 	return isOwnCell && !mustNotRepeat && earlier.CheckpointBytes == 0
 }
 
-// cancelPatience is the time for which an interrupted command waits until its named cell has stopped.
-const cancelPatience = 5 * time.Second
+// cancelTimeout is the time for which an interrupted command waits until its named cell has
+// stopped.
+const cancelTimeout = 5 * time.Second
 
 // awaitCancellation lets the next start of a script find its cell cancelled, and not still running.
 func awaitCancellation(ctx context.Context, conn *connect.Connection, id string) {
-	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelPatience)
+	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer done()
 	_, _ = conn.Wait(late, id) // the command reports the interruption in any case
 }
