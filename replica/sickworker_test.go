@@ -15,7 +15,7 @@ import (
 
 // A handler fails at once on one of two workers. No task fails, and only tokens that see the work see the reason.
 // After its repair, the worker gets tasks again.
-func TestSickWorkerIsSetAside(t *testing.T) {
+func TestSickWorkerIsQuarantined(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))
 		ctx, stop := context.WithCancel(t.Context())

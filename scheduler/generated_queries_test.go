@@ -59,7 +59,7 @@ func (h *history) queryAll(s *State, token *Token) map[string]any {
 			crowded = append(crowded, t.Deployment().Pattern)
 		}
 		slices.Sort(crowded)
-		note("worker "+w.ID, crowded, w.LoneTask(), s.SetAsideFor(w), s.Awaited(w), w.Booked().String())
+		note("worker "+w.ID, crowded, w.LoneTask(), s.QuarantinedFor(w), s.Awaited(w), w.Booked().String())
 		if d := s.DeploymentOf("o1"); d != nil {
 			note("reads on "+w.ID, s.TakesRead(w, d, "o1"))
 		}

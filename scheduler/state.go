@@ -131,7 +131,7 @@ func Load(rec record.Records) (*State, error) {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
 	}
 	if err = s.health.LoadWorks(); err != nil {
-		return nil, fmt.Errorf("record %q: %w", workers.AsideWorksKey, err)
+		return nil, fmt.Errorf("record %q: %w", workers.QuarantinedWorksKey, err)
 	}
 	if s.cluster != "" && rec.Get(pagesMark) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")

@@ -209,7 +209,7 @@ func TestLayoutLeavesASickWorkerOut(t *testing.T) {
 	f.sick = "w1"
 	f.openLoop("l", simulation{members: 40, every: hour, retries: 5, fastPaths: true}, 0)
 	f.run(5 * record.Second)
-	if len(f.state.SetAsideFor(f.state.Worker("w1"))) == 0 {
+	if len(f.state.QuarantinedFor(f.state.Worker("w1"))) == 0 {
 		t.Fatal("w1 is not set aside")
 	}
 	f.wantLayout(strings.Repeat("0", 20) + strings.Repeat("2", 20))

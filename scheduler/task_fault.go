@@ -52,7 +52,8 @@ func (s *State) followSuccess(t *record.Task) {
 	}
 }
 
-// followLastFailure takes the task for a bad one. Its failure counts only against a worker that has just been set aside.
+// followLastFailure takes the task for a bad one. Its failure counts only against a worker that has
+// just been quarantined.
 func (s *State) followLastFailure(t *record.Task, cause string) {
 	work, w := t.Work(), s.workers.Get(t.Worker)
 	for _, f := range t.FailedAttempts().List {

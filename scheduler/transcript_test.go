@@ -67,7 +67,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	replace JOB task=ID by=ID,... [round=N] [more]
 //	tick
 //	show NAME ...                       show tasks, namespaces, workers or jobs
-//	health WORKER ...                   show the works for which workers are set aside
+//	health WORKER ...                   show the works for which workers are quarantined
 //	history NAMESPACE                   show the kept versions
 //	parts                               show the chunks, and those without references
 //	files                               show the bytes of files, and the spares
@@ -201,7 +201,7 @@ func (p *player) do() (out []string) {
 		return out
 	case "health":
 		for _, id := range p.f.words[1:] {
-			for _, a := range p.s.SetAsideFor(p.s.Worker(id)) {
+			for _, a := range p.s.QuarantinedFor(p.s.Worker(id)) {
 				out = append(out, fmt.Sprintf("%s is set aside for %s until %d: task %s, %s", id, a.Work, a.Until/record.Second, a.Task, a.Cause))
 			}
 		}

@@ -427,8 +427,8 @@ type SetAside struct {
 	Until       int64  // log time at which the worker gets such tasks again
 }
 
-// SetAsideFor returns the works for which a worker is set aside.
-func (s *State) SetAsideFor(w *record.Worker) (list []SetAside) {
+// QuarantinedFor returns the works for which a worker is quarantined.
+func (s *State) QuarantinedFor(w *record.Worker) (list []SetAside) {
 	for _, d := range s.health.ByWorker[w] {
 		if d.Aside {
 			list = append(list, SetAside{Work: d.Name, By: d.By, Task: d.Task, Cause: d.Cause, Until: d.ReviewAt})

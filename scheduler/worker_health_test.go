@@ -91,7 +91,7 @@ func (f *sickFarm) run() uint64 {
 		f.state.Advance(f.state.Clock + record.Second/10)
 		for _, w := range f.state.Workers() {
 			f.finishOn(w)
-			if len(f.state.SetAsideFor(w)) > 0 {
+			if len(f.state.QuarantinedFor(w)) > 0 {
 				f.wasAside[w.ID] = true
 			}
 		}
@@ -119,7 +119,8 @@ func (f *sickFarm) finishOn(w *record.Worker) {
 	}
 }
 
-// While one healthy worker remains, only the bad inputs fail, and only sick workers are set aside.
+// While one healthy worker remains, only the bad inputs fail, and only sick workers are
+// quarantined.
 func TestSickWorkersSpoilNoJob(t *testing.T) {
 	aside := 0
 	for seed := range seeds.Range(60, 600) {
@@ -216,8 +217,8 @@ func TestNoWorkerIsFit(t *testing.T) {
 	}
 }
 
-// An outage that hits all workers sets none of them aside.
-func TestOutageSetsNobodyAside(t *testing.T) {
+// An outage that hits all workers quarantines none of them.
+func TestOutageQuarantinesNobody(t *testing.T) {
 	f := newSickFarm(t, record.NewestLevel)
 	f.addWorker("a", 4, record.Failure)
 	f.addWorker("b", 4, record.Failure)
@@ -229,31 +230,31 @@ func TestOutageSetsNobodyAside(t *testing.T) {
 	clear(f.sickness)
 	f.state.Advance(f.state.Clock + 100*record.Second)
 	f.finishOn(f.state.Worker("a"))
-	if got := f.state.SetAsideFor(f.state.Worker("b")); f.state.Succeeded != 4 || len(got) > 0 {
+	if got := f.state.QuarantinedFor(f.state.Worker("b")); f.state.Succeeded != 4 || len(got) > 0 {
 		t.Errorf("%d tasks have succeeded, and b is set aside for %v", f.state.Succeeded, got)
 	}
 }
 
-// The doubts and the works with workers that are set aside have limits.
+// The doubts and the works with workers that are quarantined have limits.
 func TestHealthIsBounded(t *testing.T) {
 	f := newSickFarm(t, record.NewestLevel)
 	f.addWorker("sick0", 1, record.Unfit)
 	f.addWorker("sick1", 1, record.Unfit)
 	f.addWorker("sick2", 1, record.Unfit)
 	f.addWorker("well", 1, 0)
-	for i := range 2 * workers.MaxAsideWorks {
+	for i := range 2 * workers.MaxQuarantinedWorks {
 		job := fmt.Sprint("j", i)
 		f.state.Step(&record.OpenJob{ID: job})
 		f.state.Step(&record.Submit{ID: job + ".0", Job: job, Kind: record.Run})
-		if failed := f.run(); failed > 0 || len(f.state.health.AsideWorks) > workers.MaxAsideWorks || len(f.state.health.ByWorker[f.state.Worker("sick0")]) > workers.MaxDoubts {
-			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.state.health.AsideWorks), len(f.state.health.ByWorker[f.state.Worker("sick0")]))
+		if failed := f.run(); failed > 0 || len(f.state.health.QuarantinedWorks) > workers.MaxQuarantinedWorks || len(f.state.health.ByWorker[f.state.Worker("sick0")]) > workers.MaxDoubts {
+			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.state.health.QuarantinedWorks), len(f.state.health.ByWorker[f.state.Worker("sick0")]))
 		}
 	}
 	for range 5 {
 		f.state.Advance(f.state.Clock + workers.LongestPause)
 	}
-	if at := f.state.health.NextReview(); at != 0 || f.state.rec.Get(workers.AsideWorksKey) != nil {
-		t.Errorf("an idle farm has a review at %d, and the works %v", at, f.state.health.AsideWorks)
+	if at := f.state.health.NextReview(); at != 0 || f.state.rec.Get(workers.QuarantinedWorksKey) != nil {
+		t.Errorf("an idle farm has a review at %d, and the works %v", at, f.state.health.QuarantinedWorks)
 	}
 }
 
@@ -292,8 +293,9 @@ func BenchmarkHalfOfAllWorkersFail(b *testing.B) {
 	}
 }
 
-// BenchmarkSetAsideInFullQueue measures the command that sets the first worker aside, which moves all tasks of its work.
-func BenchmarkSetAsideInFullQueue(b *testing.B) {
+// BenchmarkQuarantineInFullQueue measures the command that quarantines the first worker, which
+// moves all tasks of its work.
+func BenchmarkQuarantineInFullQueue(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
 		f := newSickFarm(b, record.NewestLevel)
@@ -305,7 +307,7 @@ func BenchmarkSetAsideInFullQueue(b *testing.B) {
 		f.finishOn(f.state.Worker("well"))
 		b.StartTimer()
 		f.finishOn(f.state.Worker("well"))
-		if len(f.state.SetAsideFor(f.state.Worker("sick"))) == 0 {
+		if len(f.state.QuarantinedFor(f.state.Worker("sick"))) == 0 {
 			b.Fatal("the worker is not set aside")
 		}
 	}

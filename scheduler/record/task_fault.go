@@ -48,7 +48,7 @@ const (
 	hostFailedAttempt // the host follows
 )
 
-// Hold says which workers a task avoids besides those that are set aside.
+// Hold says which workers a task avoids besides those that are quarantined.
 type Hold uint8
 
 const (

@@ -364,7 +364,7 @@ const (
 	PendingMark
 	SuspectMark
 	UnfitMark
-	AsideMark
+	QuarantineMark
 	CooldownMark // see workers/cooldown.go
 	NearMark     // a worker of the same machine has the mark pending, see workers/cooldown.go
 	markGrades   = 8

@@ -16,7 +16,7 @@ type Kind string
 const (
 	Node     Kind = "node"     // a node is silent, cut off or behind, lacks chunks, or has a wrong clock
 	Silent   Kind = "silent"   // the farm waits for long attempts of a silent worker
-	Aside    Kind = "aside"    // a worker is set aside, because tasks that fail there succeed elsewhere
+	Aside    Kind = "aside"    // a worker is quarantined, because tasks that fail there succeed elsewhere
 	Disk     Kind = "disk"     // a disk is full or nearly full
 	Limit    Kind = "limit"    // a limit is near
 	Stuck    Kind = "stuck"    // tasks cannot start
@@ -105,7 +105,7 @@ func Find(facts Facts) []*api.Problem {
 	f.workers()
 	f.callers()
 	f.silentWorkers()
-	f.asideWorkers()
+	f.quarantinedWorkers()
 	f.jobs()
 	f.stalledJobs()
 	f.loops()
@@ -258,20 +258,22 @@ func (f *finder) silentWorkers() {
 	f.add(Silent, "workers", r, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
 }
 
-// maxAsideProblems is the number of problems about workers that are set aside, because a whole rack can be broken.
-const maxAsideProblems = 10
+// maxQuarantineProblems is the number of problems about workers that are quarantined, because a
+// whole rack can be broken.
+const maxQuarantineProblems = 10
 
-// asideWorkers adds a problem for each worker that is set aside. The last one stands for all that exceed the limit.
-func (f *finder) asideWorkers() {
+// quarantinedWorkers adds a problem for each worker that is quarantined. The last one stands for
+// all that exceed the limit.
+func (f *finder) quarantinedWorkers() {
 	var aside []*api.WorkerInfo
 	for _, w := range f.Status.GetWorkers() {
 		if len(w.SetAside) > 0 {
 			aside = append(aside, w)
 		}
 	}
-	for i, w := range aside[:min(len(aside), maxAsideProblems)] {
+	for i, w := range aside[:min(len(aside), maxQuarantineProblems)] {
 		who := "worker " + w.Id + " is"
-		if i == maxAsideProblems-1 && len(aside) > maxAsideProblems {
+		if i == maxQuarantineProblems-1 && len(aside) > maxQuarantineProblems {
 			who = fmt.Sprintf("%d further workers, such as %s, are", len(aside)-i, w.Id)
 		}
 		r := remedy{"Repair the machine, or to end its worker", "farm worker stop " + w.Id}

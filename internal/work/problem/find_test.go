@@ -103,13 +103,13 @@ func TestRemedyForSilentNodes(t *testing.T) {
 	}
 }
 
-func TestManyWorkersAreSetAside(t *testing.T) {
+func TestManyWorkersAreQuarantined(t *testing.T) {
 	f := Facts{Status: &api.Status{}}
 	for i := range 25 {
 		f.Status.Workers = append(f.Status.Workers, &api.WorkerInfo{Id: fmt.Sprint("w", i), SetAside: []*api.SetAside{{Work: "cells", Reason: fmt.Sprint("reason ", i)}}})
 	}
 	found := Find(f)
-	if len(found) != maxAsideProblems || found[1].Error != "reason 1" || !strings.HasPrefix(found[9].Message, "16 further workers, such as w9, are") {
+	if len(found) != maxQuarantineProblems || found[1].Error != "reason 1" || !strings.HasPrefix(found[9].Message, "16 further workers, such as w9, are") {
 		t.Errorf("%v", found)
 	}
 }

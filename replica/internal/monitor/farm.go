@@ -13,7 +13,7 @@ type ViewFunc func(func(*scheduler.State))
 // Farm adds the figures of the whole farm. now is the log time.
 func (s Scrape) Farm(view ViewFunc, now int64) {
 	type capacity struct{ workers, busy, free, draining int }
-	type asideWorker struct{ id, cause string }
+	type quarantinedWorker struct{ id, cause string }
 	var (
 		queues          []record.QueueInfo
 		limits          []record.LimitUsage
@@ -21,7 +21,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		retention       *record.RealRetention
 		full, paused    bool
 		newest          uint64
-		aside           = map[asideWorker]int{}
+		aside           = map[quarantinedWorker]int{}
 		backupAge       = math.Inf(1)
 		loops           = map[record.TaskState]int{}
 	)
@@ -39,8 +39,8 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 			loops[l.State]++
 		}
 		for _, w := range state.Workers() {
-			for _, a := range state.SetAsideFor(w) {
-				aside[asideWorker{w.ID, causeKind(a.Cause)}]++
+			for _, a := range state.QuarantinedFor(w) {
+				aside[quarantinedWorker{w.ID, causeKind(a.Cause)}]++
 			}
 			c := &cells
 			if w.ServesHandlers() {

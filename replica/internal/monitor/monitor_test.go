@@ -335,7 +335,7 @@ func BenchmarkScrape100kTasks(b *testing.B) {
 	}
 }
 
-func TestWorkerThatIsSetAside(t *testing.T) {
+func TestWorkerThatIsQuarantined(t *testing.T) {
 	o := newObserved(t)
 	o.apply(0, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}, &record.WorkerUp{Worker: "x", Incarnation: 1, Slots: 1}, submit("a", "q", atOnce))
 	o.apply(0, report("a", 1, record.Unfit, "exit: cannot start"))

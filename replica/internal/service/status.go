@@ -111,9 +111,9 @@ func retention(r *record.RealRetention) *api.Retention {
 	return v
 }
 
-// setAside describes the works for which a worker is set aside.
+// setAside describes the works for which a worker is quarantined.
 func setAside(s *scheduler.State, w *record.Worker) (list []*api.SetAside) {
-	for _, a := range s.SetAsideFor(w) {
+	for _, a := range s.QuarantinedFor(w) {
 		reason := warning.OneLine(strings.ToValidUTF8(a.Cause, "")) // the state cuts a cause at any byte
 		list = append(list, &api.SetAside{Work: a.Work, Reason: reason, Task: a.Task, Until: a.Until, By: a.By})
 	}

@@ -92,7 +92,7 @@ func (o *operator) problems() []*api.Problem {
 	}
 	for _, w := range o.state.Workers() {
 		info := apiconv.Worker(w, true, "")
-		for _, aside := range o.state.SetAsideFor(w) {
+		for _, aside := range o.state.QuarantinedFor(w) {
 			info.SetAside = append(info.SetAside, &api.SetAside{Work: aside.Work, Task: aside.Task})
 		}
 		f.Status.Workers = append(f.Status.Workers, info)

@@ -148,7 +148,7 @@ func (c *checker) checkFault(k *expectedTask, t *record.Task, x *record.Complete
 // because the choice of a worker is policy. All promises must hold whatever farm chooses.
 func (c *checker) countAvoidedWorkers() {
 	for _, w := range c.state.Workers() {
-		c.w.stats.SetAside += len(c.state.SetAsideFor(w))
+		c.w.stats.SetAside += len(c.state.QuarantinedFor(w))
 		if c.state.Rests(w.ID, spoiledJob) {
 			c.w.stats.Rested++
 		}
@@ -157,6 +157,6 @@ func (c *checker) countAvoidedWorkers() {
 
 // avoidsWorkers reports whether a task may keep away from workers that could run it.
 func (c *checker) avoidsWorkers(k *expectedTask) bool {
-	isAside := func(w *record.Worker) bool { return len(c.state.SetAsideFor(w)) > 0 || c.state.Rests(w.ID, k.job) }
+	isAside := func(w *record.Worker) bool { return len(c.state.QuarantinedFor(w)) > 0 || c.state.Rests(w.ID, k.job) }
 	return k.hasMishap || k.retries > 0 || slices.ContainsFunc(c.state.Workers(), isAside)
 }

@@ -58,7 +58,7 @@ type EventCounts struct {
 	Faulted   int // reports that blamed their worker
 	Unseen    int // reports of a folder that the worker did not see
 	Rested    int // entries after which a worker cooled down
-	SetAside  int // entries after which a worker was set aside
+	SetAside  int // entries after which a worker was quarantined
 	Seconds   int // second attempts
 	Overtaken int // those that succeeded first
 	deployed  int // accepted deployments

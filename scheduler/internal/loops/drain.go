@@ -126,7 +126,7 @@ func (d *WorkingCopyHomes) isBound(t *record.Task, level uint64) bool {
 }
 
 // TakesNextTask reports whether the home worker of a working copy gets the task that continues it.
-// A home worker that is set aside for this work gets it too, but only until the next store.
+// A home worker that is quarantined for this work gets it too, but only until the next store.
 func (d *WorkingCopyHomes) TakesNextTask(t *record.Task, at record.Moment) bool {
 	w := d.Of(t.Namespace)
 	switch {

@@ -228,7 +228,7 @@ func (h *Health) StreaksChanged(w *record.Worker) {
 // count against the other workers of its machine:
 //
 //   - A retry avoids the machines on which its task has failed, and then the machines on which other tasks have.
-//   - Beside a worker that is set aside, one task that succeeds elsewhere sets a worker aside.
+//   - Beside a worker that is quarantined, one task that succeeds elsewhere quarantines a worker.
 //   - Beside a worker with a long streak, the first failure of a worker without results is a long streak.
 //
 // A worker can also be broken alone, for example by its GPU. So it keeps getting new tasks until it has failed itself.

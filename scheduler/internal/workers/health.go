@@ -26,18 +26,18 @@ import (
 // A worker that is lost or starts again has no doubts.
 
 const (
-	// convincing is the number of successes elsewhere that set a worker aside.
+	// convincing is the number of successes elsewhere that quarantine a worker.
 	convincing = 3
 	// ManyFailures is the number of failed tasks that make a worker suspect.
 	ManyFailures = 8
 
-	FirstPause   = 30 * record.Second  // until the review of a doubt, and for which a worker is set aside at first
-	LongestPause = 600 * record.Second // for which a worker is set aside; the time doubles while it keeps failing
+	FirstPause   = 30 * record.Second  // until the review of a doubt, and for which a worker is quarantined at first
+	LongestPause = 600 * record.Second // for which a worker is quarantined; the time doubles while it keeps failing
 	LongestHold  = 3600 * record.Second
 	reviewStep   = 5 * record.Second // reviews take place at multiples of it, because each can examine all running tasks
 
-	MaxDoubts     = 16 // of one worker; the one with the oldest failure gives way
-	MaxAsideWorks = 32 // works for which workers are set aside or cool down at the same time
+	MaxDoubts           = 16 // of one worker; the one with the oldest failure gives way
+	MaxQuarantinedWorks = 32 // works for which workers are quarantined or cool down at the same time
 )
 
 // Doubt has the failures of one work on one worker.
@@ -54,7 +54,7 @@ type Doubt struct {
 	excused   bool   // the failures give the worker no marks any more
 	Unfit     bool
 	Aside     bool
-	Pause     int64 // for which the worker was last set aside; 0 if its trial is over
+	Pause     int64 // for which the worker was last quarantined; 0 if its trial is over
 	ReviewAt  int64 // 0: never
 
 	// For people:
@@ -80,11 +80,11 @@ func (d *Doubt) Position() *heap.Position { return &d.heapIndex }
 
 func (d *Doubt) AppendMarks(marks []placement.Mark) []placement.Mark {
 	grades := [...]bool{
-		record.FailedMark:  d.failures > 0 && !d.excused,
-		record.PendingMark: d.pending > 0 && !d.excused,
-		record.SuspectMark: d.failures >= ManyFailures && !d.excused || d.Unfit,
-		record.UnfitMark:   d.Unfit,
-		record.AsideMark:   d.Aside,
+		record.FailedMark:     d.failures > 0 && !d.excused,
+		record.PendingMark:    d.pending > 0 && !d.excused,
+		record.SuspectMark:    d.failures >= ManyFailures && !d.excused || d.Unfit,
+		record.UnfitMark:      d.Unfit,
+		record.QuarantineMark: d.Aside,
 	}
 	for grade, has := range grades {
 		if has {
@@ -99,24 +99,24 @@ func (d *Doubt) counts(f record.FailedOn) bool {
 	return f.Worker == d.worker.ID && !f.Unfit && d.pending > 0 && d.since != 0 && f.At >= d.since
 }
 
-// asideWork is a work whose tasks avoid the marks aside and cooldown. Each change of that moves all live tasks of the work,
-// so it outlasts the marks.
-type asideWork struct {
+// quarantinedWork is a work whose tasks avoid the marks aside and cooldown. Each change of that
+// moves all live tasks of the work, so it outlasts the marks.
+type quarantinedWork struct {
 	work  record.WorkID
 	until int64
 }
 
-// Health contains the doubts and streaks. Those of a worker have the records H/<worker> and HS/<worker>, and the
-// AsideWorks have the record H.
+// Health contains the doubts and streaks. Those of a worker have the records H/<worker> and
+// HS/<worker>, and the QuarantinedWorks have the record H.
 type Health struct {
-	Rec        record.Records
-	Placement  *placement.Placement
-	ByWorker   map[*record.Worker][]*Doubt // the oldest failure first
-	reviews    heap.Heap[*Doubt]
-	AsideWorks []asideWork
-	Streaks    map[*record.Worker][]*Streak // the oldest failure first
-	Cooldowns  heap.Heap[*Streak]           // those whose phase has an end
-	Machines   Machines
+	Rec              record.Records
+	Placement        *placement.Placement
+	ByWorker         map[*record.Worker][]*Doubt // the oldest failure first
+	reviews          heap.Heap[*Doubt]
+	QuarantinedWorks []quarantinedWork
+	Streaks          map[*record.Worker][]*Streak // the oldest failure first
+	Cooldowns        heap.Heap[*Streak]           // those whose phase has an end
+	Machines         Machines
 
 	// Changes that followHealth must apply.
 	MarksChanged, WorksChanged bool
@@ -157,7 +157,7 @@ func (h *Health) Failed(w *record.Worker, t *record.Task, cause string, unfit bo
 	}
 	switch {
 	case d.Pause > 0 && !d.Aside: // it has failed its trial
-		h.setAside(d, now)
+		h.quarantine(d, now)
 	case d.ReviewAt == 0:
 		h.reviewAfter(d, now, FirstPause)
 	}
@@ -212,7 +212,7 @@ func (h *Health) Confirm(w *record.Worker, work record.WorkID, f record.FailedOn
 			return other != nil && other.Aside
 		}
 		if f.Unfit || d.confirmed == convincing || h.Machines.HasNeighbour(w, isAside) {
-			h.setAside(d, now)
+			h.quarantine(d, now)
 		}
 	}
 	h.changed(w)
@@ -232,8 +232,8 @@ func (h *Health) Acquit(w *record.Worker, work record.WorkID, f record.FailedOn)
 	h.changed(w)
 }
 
-// setAside sets a worker aside for a work, unless too many works have such workers.
-func (h *Health) setAside(d *Doubt, now int64) {
+// quarantine quarantines a worker for a work, unless too many works have such workers.
+func (h *Health) quarantine(d *Doubt, now int64) {
 	pause := min(max(2*d.Pause, FirstPause), LongestPause)
 	if !h.listAside(d.Work, reviewTime(now+pause)+LongestPause) {
 		return
@@ -242,24 +242,25 @@ func (h *Health) setAside(d *Doubt, now int64) {
 	h.reviewAfter(d, now, pause)
 }
 
-// listAside keeps a work among the AsideWorks at least until a time. It returns false if these have no space.
+// listAside keeps a work among the QuarantinedWorks at least until a time. It returns false if
+// these have no space.
 func (h *Health) listAside(work record.WorkID, until int64) bool {
-	i := slices.IndexFunc(h.AsideWorks, func(a asideWork) bool { return a.work == work })
+	i := slices.IndexFunc(h.QuarantinedWorks, func(a quarantinedWork) bool { return a.work == work })
 	if i < 0 {
-		if len(h.AsideWorks) == MaxAsideWorks {
+		if len(h.QuarantinedWorks) == MaxQuarantinedWorks {
 			return false
 		}
-		i = len(h.AsideWorks)
-		h.AsideWorks = append(h.AsideWorks, asideWork{work: work})
+		i = len(h.QuarantinedWorks)
+		h.QuarantinedWorks = append(h.QuarantinedWorks, quarantinedWork{work: work})
 		h.WorksChanged = true
 	}
-	h.AsideWorks[i].until = max(h.AsideWorks[i].until, until)
+	h.QuarantinedWorks[i].until = max(h.QuarantinedWorks[i].until, until)
 	h.storeWorks()
 	return true
 }
 
 func (h *Health) hasAside(work record.WorkID) bool {
-	return slices.ContainsFunc(h.AsideWorks, func(a asideWork) bool { return a.work == work })
+	return slices.ContainsFunc(h.QuarantinedWorks, func(a quarantinedWork) bool { return a.work == work })
 }
 
 // reviewTime returns the first time from at on at which a review can take place.
@@ -275,7 +276,7 @@ func (h *Health) NextReview() (at int64) {
 	if len(h.reviews) > 0 {
 		at = h.reviews[0].ReviewAt
 	}
-	for _, a := range h.AsideWorks {
+	for _, a := range h.QuarantinedWorks {
 		if at == 0 || a.until < at {
 			at = a.until
 		}
@@ -283,8 +284,8 @@ func (h *Health) NextReview() (at int64) {
 	return at
 }
 
-// Review ends the marks whose time is over. A worker that was set aside gets tasks again, and is set aside at once
-// if one fails soon.
+// Review ends the marks whose time is over. A worker that was quarantined gets tasks again, and is
+// quarantined at once if one fails soon.
 //
 // The marks of failures last while other workers run tasks of the same job, up to LongestHold. A slot then
 // becomes free there before long, and a retry on the failing worker would be wasted.
@@ -312,9 +313,9 @@ func (h *Health) Review(workers []*record.Worker, now int64) {
 		}
 		h.changed(d.worker)
 	}
-	before := len(h.AsideWorks)
-	h.AsideWorks = slices.DeleteFunc(h.AsideWorks, func(a asideWork) bool { return a.until <= now })
-	if len(h.AsideWorks) < before {
+	before := len(h.QuarantinedWorks)
+	h.QuarantinedWorks = slices.DeleteFunc(h.QuarantinedWorks, func(a quarantinedWork) bool { return a.until <= now })
+	if len(h.QuarantinedWorks) < before {
 		h.WorksChanged = true
 		h.storeWorks()
 	}
@@ -383,9 +384,9 @@ func (h *Health) markWorker(w *record.Worker) {
 
 // Keys of the records of Health.
 const (
-	AsideWorksKey = "H"
-	DoubtsPrefix  = "H/"
-	StreaksPrefix = "HS/"
+	QuarantinedWorksKey = "H"
+	DoubtsPrefix        = "H/"
+	StreaksPrefix       = "HS/"
 )
 
 func (h *Health) store(w *record.Worker) {
@@ -490,20 +491,20 @@ func (h *Health) LoadStreaks(b []byte, workers *List) error {
 }
 
 func (h *Health) storeWorks() {
-	if len(h.AsideWorks) == 0 {
-		h.Rec.Delete(AsideWorksKey)
+	if len(h.QuarantinedWorks) == 0 {
+		h.Rec.Delete(QuarantinedWorksKey)
 		return
 	}
-	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(h.AsideWorks)))
-	for _, a := range h.AsideWorks {
+	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(h.QuarantinedWorks)))
+	for _, a := range h.QuarantinedWorks {
 		b = wire.AppendUint(b, uint64(a.work))
 		b = wire.AppendInt(b, a.until)
 	}
-	h.Rec.Put(AsideWorksKey, b)
+	h.Rec.Put(QuarantinedWorksKey, b)
 }
 
 func (h *Health) LoadWorks() error {
-	b := h.Rec.Get(AsideWorksKey)
+	b := h.Rec.Get(QuarantinedWorksKey)
 	if b == nil {
 		return nil
 	}
@@ -512,7 +513,7 @@ func (h *Health) LoadWorks() error {
 		return &record.VersionError{What: "record of the works with failing workers", Got: v, Want: record.RecordVersion}
 	}
 	for range r.Count() {
-		h.AsideWorks = append(h.AsideWorks, asideWork{record.WorkID(r.Uint()), r.Int()})
+		h.QuarantinedWorks = append(h.QuarantinedWorks, quarantinedWork{record.WorkID(r.Uint()), r.Int()})
 	}
 	return r.Done()
 }

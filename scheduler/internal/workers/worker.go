@@ -117,7 +117,7 @@ func (h *Health) Avoided(t *record.Task) []placement.Avoid {
 // A transaction without a worker would lose its place in its lines. So it does not wait for a silent worker, and with
 // a duration it avoids none, because the others may end too soon.
 func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoid) {
-	nothingToAvoid := hold == record.NotHeld && len(h.AsideWorks) == 0
+	nothingToAvoid := hold == record.NotHeld && len(h.QuarantinedWorks) == 0
 	if nothingToAvoid || (t.IsTransaction() && t.Requirements().ForPlacement().Duration > 0) {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoi
 	}
 	own(true, record.UnfitMark)
 	if h.hasAside(work) {
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.AsideMark)})
+		rules = append(rules, placement.Avoid{Mark: work.Mark(record.QuarantineMark)})
 	}
 	switch hosts := t.FailedAttempts().Hosts(); {
 	case hold == record.NotHeld:
