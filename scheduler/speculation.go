@@ -175,7 +175,7 @@ func (s *State) secondStarts(now int64) func(yield func(*record.Task, *record.Wo
 			if !yield(t, w) {
 				return
 			}
-			survey.TrustedAtWork = survey.TrustedAtWork || survey.DoubtOf(w) == trusted
+			survey.TrustedAtWork = survey.TrustedAtWork || survey.FailureRecordOf(w) == trusted
 		}
 	}
 }
@@ -210,7 +210,7 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 	}
 	for _, w := range s.workers.List {
 		for _, t := range w.Tasks {
-			if v := surveys[t.WorkJob()]; v != nil && v.DoubtOf(w) == trusted && t.HasInputsOfJob() && !w.Capacity().Drain {
+			if v := surveys[t.WorkJob()]; v != nil && v.FailureRecordOf(w) == trusted && t.HasInputsOfJob() && !w.Capacity().Drain {
 				v.TrustedAtWork = true
 			}
 		}
@@ -220,7 +220,7 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 }
 
 func (s *State) newSurvey(j *record.Job) *workers.JobSurvey {
-	v := &workers.JobSurvey{Job: j, Machines: &s.health.Machines, Doubts: map[string]int{}, HostDoubts: map[uint64]int{}}
+	v := &workers.JobSurvey{Job: j, Machines: &s.health.Machines, FailureRecords: map[string]int{}, HostFailureRecords: map[uint64]int{}}
 	for _, id := range j.Speculation.Overtaken {
 		v.Suspect(s.workers.Get(id), wasOvertaken)
 	}
@@ -245,7 +245,7 @@ func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*re
 		if j.Tallies.HasResults(w.ID) {
 			untried = 0
 		}
-		return []int{v.DoubtOf(w), beside, untried, w.Place.Load() - int(w.Slots)}
+		return []int{v.FailureRecordOf(w), beside, untried, w.Place.Load() - int(w.Slots)}
 	}
 	isProven := func(w *record.Worker) bool { return s.isProvenElsewhere(w, t) && !t.HasFailedOn(w) }
 	needsProven := s.Level >= since.SickMachines && t.Race().Mishaps > 0 &&
@@ -257,7 +257,7 @@ func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*re
 		if w.SharesHost(first) && j.Speculation.Mode != record.SpeculateAlways {
 			continue
 		}
-		eligible := v.DoubtOf(w) == trusted || !v.TrustedAtWork
+		eligible := v.FailureRecordOf(w) == trusted || !v.TrustedAtWork
 		better := best == nil || slices.Compare(rank(w), rank(best)) < 0
 		if eligible && better && s.mayRunSecond(w, t, now) {
 			best = w

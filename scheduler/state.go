@@ -155,7 +155,7 @@ func Load(rec record.Records) (*State, error) {
 	s.access.Tokens.Equip(s.workers.List)
 	each(workers.UnseenPrefix, s.workers.LoadUnseen)
 	s.workers.Loaded(s.Level)
-	each(workers.DoubtsPrefix, func(b []byte) error { return s.health.LoadDoubts(b, &s.workers) })
+	each(workers.FailureRecordsPrefix, func(b []byte) error { return s.health.LoadFailureRecords(b, &s.workers) })
 	each(workers.StreaksPrefix, func(b []byte) error { return s.health.LoadStreaks(b, &s.workers) })
 	each("n/", s.namespaces.Load)
 	each(namespaces.DroppedKey, s.namespaces.LoadDropped)
@@ -248,7 +248,7 @@ func emptyState(rec record.Records) *State {
 		blocked:       active.NewBlockedTasks(),
 		unfinished:    active.UnfinishedTasks{Rec: rec},
 		workers:       workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
-		health:        workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.Doubt{}, Streaks: map[*record.Worker][]*workers.Streak{}},
+		health:        workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.FailureRecord{}, Streaks: map[*record.Worker][]*workers.Streak{}},
 		queues:        active.QueueList{Placement: p},
 		placement:     p,
 		pulled:        map[*record.Namespace]*record.Task{},

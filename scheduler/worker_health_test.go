@@ -235,7 +235,7 @@ func TestOutageQuarantinesNobody(t *testing.T) {
 	}
 }
 
-// The doubts and the works with workers that are quarantined have limits.
+// The failure records and the works with workers that are quarantined have limits.
 func TestHealthIsBounded(t *testing.T) {
 	f := newSickFarm(t, record.NewestLevel)
 	f.addWorker("sick0", 1, record.Unfit)
@@ -246,7 +246,7 @@ func TestHealthIsBounded(t *testing.T) {
 		job := fmt.Sprint("j", i)
 		f.state.Step(&record.OpenJob{ID: job})
 		f.state.Step(&record.Submit{ID: job + ".0", Job: job, Kind: record.Run})
-		if failed := f.run(); failed > 0 || len(f.state.health.QuarantinedWorks) > workers.MaxQuarantinedWorks || len(f.state.health.ByWorker[f.state.Worker("sick0")]) > workers.MaxDoubts {
+		if failed := f.run(); failed > 0 || len(f.state.health.QuarantinedWorks) > workers.MaxQuarantinedWorks || len(f.state.health.ByWorker[f.state.Worker("sick0")]) > workers.MaxFailureRecords {
 			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.state.health.QuarantinedWorks), len(f.state.health.ByWorker[f.state.Worker("sick0")]))
 		}
 	}

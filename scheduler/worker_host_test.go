@@ -14,13 +14,14 @@ import (
 	"farm/scheduler/since"
 )
 
-// machineMarks returns the marks that a worker must have because of the doubts on its machine.
+// machineMarks returns the marks that a worker must have because of the failure records on its
+// machine.
 func machineMarks(s *State, w *record.Worker) (marks []placement.Mark) {
-	for o, doubts := range s.health.ByWorker {
+	for o, failureRecords := range s.health.ByWorker {
 		if s.Level < since.SickMachines || !o.SharesHost(w) {
 			continue
 		}
-		for _, d := range doubts {
+		for _, d := range failureRecords {
 			own := d.AppendMarks(nil)
 			if slices.Contains(own, d.Work.Mark(record.FailedMark)) {
 				marks = append(marks, d.Work.HostMark(w.Host))

@@ -10,9 +10,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// Without retries no task runs on two workers, so nothing confirms a doubt (see health.go). From the level
-// RestingWorkers on, the state therefore also counts the streak of a worker: the inputs of a job that have failed there
-// in a row. After a long streak the worker cools down, if another worker has no such streak and can do the job:
+// Without retries no task runs on two workers, so nothing confirms a failure record (see
+// health.go). From the level RestingWorkers on, the state therefore also counts the streak of a
+// worker: the inputs of a job that have failed there in a row. After a long streak the worker cools
+// down, if another worker has no such streak and can do the job:
 //
 //	             long streak            the pause is over          it gets one task
 //	counting ──────────────▶ cooling ───────────────────▶ ready ──────────────────▶ probed
@@ -224,8 +225,8 @@ func (h *Health) StreaksChanged(w *record.Worker) {
 // Several workers can run on one machine, as the nodes of a local farm do. They share its cores, so a second attempt among
 // them usually only slows down the first. A second attempt therefore prefers another machine.
 //
-// They also share its libraries and file servers. From the level SickMachines on, the doubts and streaks of a worker therefore
-// count against the other workers of its machine:
+// They also share its libraries and file servers. From the level SickMachines on, the failure
+// records and streaks of a worker therefore count against the other workers of its machine:
 //
 //   - A retry avoids the machines on which its task has failed, and then the machines on which other tasks have.
 //   - Beside a worker that is quarantined, one task that succeeds elsewhere quarantines a worker.
@@ -233,7 +234,8 @@ func (h *Health) StreaksChanged(w *record.Worker) {
 //
 // A worker can also be broken alone, for example by its GPU. So it keeps getting new tasks until it has failed itself.
 
-// Machines groups the workers by their hosts. It follows from the workers and their doubts, so it has no record.
+// Machines groups the workers by their hosts. It follows from the workers and their failure
+// records, so it has no record.
 type Machines struct {
 	Workers *List
 	Level   *uint64
@@ -261,7 +263,7 @@ func (h *Health) SetHost(w *record.Worker, host uint64) {
 	h.mark(w)
 }
 
-// MarkMachine gives all workers of a host the marks that follow from their doubts.
+// MarkMachine gives all workers of a host the marks that follow from their failure records.
 func (h *Health) MarkMachine(host uint64) {
 	m := &h.Machines
 	if host == 0 || *m.Level < since.SickMachines {

@@ -9,9 +9,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// A worker that fails fast always has the most free slots, so it would get every task and every retry. From the
-// level SickWorkers on, the state therefore has a doubt for each worker and work with a failure since the last success.
-// A doubt gives its worker marks, and scheduler/task_fault.go says which tasks avoid them:
+// A worker that fails fast always has the most free slots, so it would get every task and every
+// retry. From the level SickWorkers on, the state therefore has a failure record for each worker
+// and work with a failure since the last success. A failure record gives its worker marks, and
+// scheduler/task_fault.go says which tasks avoid them:
 //
 //	failed    a task has failed there that has not turned out to be bad
 //	pending   such a task has not ended, so the cause is still open
@@ -22,8 +23,8 @@ import (
 // Only the last mark keeps new tasks away, and only it is shown. Failures alone never cause it, because the inputs can be bad.
 // They only let a worker cool down, see cooldown.go.
 //
-// Each mark ends by itself, see review. A success on the worker ends all but unfit, which may concern only some inputs.
-// A worker that is lost or starts again has no doubts.
+// Each mark ends by itself, see review. A success on the worker ends all but unfit, which may
+// concern only some inputs. A worker that is lost or starts again has no failure records.
 
 const (
 	// convincing is the number of successes elsewhere that quarantine a worker.
@@ -31,17 +32,17 @@ const (
 	// ManyFailures is the number of failed tasks that make a worker suspect.
 	ManyFailures = 8
 
-	FirstPause   = 30 * record.Second  // until the review of a doubt, and for which a worker is quarantined at first
+	FirstPause   = 30 * record.Second  // until the review of a failure record, and for which a worker is quarantined at first
 	LongestPause = 600 * record.Second // for which a worker is quarantined; the time doubles while it keeps failing
 	LongestHold  = 3600 * record.Second
 	reviewStep   = 5 * record.Second // reviews take place at multiples of it, because each can examine all running tasks
 
-	MaxDoubts           = 16 // of one worker; the one with the oldest failure gives way
+	MaxFailureRecords   = 16 // of one worker; the one with the oldest failure gives way
 	MaxQuarantinedWorks = 32 // works for which workers are quarantined or cool down at the same time
 )
 
-// Doubt has the failures of one work on one worker.
-type Doubt struct {
+// FailureRecord has the failures of one work on one worker.
+type FailureRecord struct {
 	worker *record.Worker
 	Work   record.WorkID
 	job    string // job of the work, or empty
@@ -64,8 +65,8 @@ type Doubt struct {
 	heapIndex heap.Position
 }
 
-// Before orders doubts by their reviews.
-func (d *Doubt) Before(o *Doubt) bool {
+// Before orders failure records by their reviews.
+func (d *FailureRecord) Before(o *FailureRecord) bool {
 	switch {
 	case d.ReviewAt != o.ReviewAt:
 		return d.ReviewAt < o.ReviewAt
@@ -76,9 +77,9 @@ func (d *Doubt) Before(o *Doubt) bool {
 }
 
 // Position implements heap.Item.
-func (d *Doubt) Position() *heap.Position { return &d.heapIndex }
+func (d *FailureRecord) Position() *heap.Position { return &d.heapIndex }
 
-func (d *Doubt) AppendMarks(marks []placement.Mark) []placement.Mark {
+func (d *FailureRecord) AppendMarks(marks []placement.Mark) []placement.Mark {
 	grades := [...]bool{
 		record.FailedMark:     d.failures > 0 && !d.excused,
 		record.PendingMark:    d.pending > 0 && !d.excused,
@@ -95,7 +96,7 @@ func (d *Doubt) AppendMarks(marks []placement.Mark) []placement.Mark {
 }
 
 // counts reports whether pending includes a failed attempt of a task of the work.
-func (d *Doubt) counts(f record.FailedOn) bool {
+func (d *FailureRecord) counts(f record.FailedOn) bool {
 	return f.Worker == d.worker.ID && !f.Unfit && d.pending > 0 && d.since != 0 && f.At >= d.since
 }
 
@@ -106,13 +107,13 @@ type quarantinedWork struct {
 	until int64
 }
 
-// Health contains the doubts and streaks. Those of a worker have the records H/<worker> and
-// HS/<worker>, and the QuarantinedWorks have the record H.
+// Health contains the failure records and streaks. Those of a worker have the records H/<worker>
+// and HS/<worker>, and the QuarantinedWorks have the record H.
 type Health struct {
 	Rec              record.Records
 	Placement        *placement.Placement
-	ByWorker         map[*record.Worker][]*Doubt // the oldest failure first
-	reviews          heap.Heap[*Doubt]
+	ByWorker         map[*record.Worker][]*FailureRecord // the oldest failure first
+	reviews          heap.Heap[*FailureRecord]
 	QuarantinedWorks []quarantinedWork
 	Streaks          map[*record.Worker][]*Streak // the oldest failure first
 	Cooldowns        heap.Heap[*Streak]           // those whose phase has an end
@@ -122,8 +123,8 @@ type Health struct {
 	MarksChanged, WorksChanged bool
 }
 
-// Get returns a doubt, or nil. w can be nil.
-func (h *Health) Get(w *record.Worker, work record.WorkID) *Doubt {
+// Get returns a failure record, or nil. w can be nil.
+func (h *Health) Get(w *record.Worker, work record.WorkID) *FailureRecord {
 	for _, d := range h.ByWorker[w] {
 		if d.Work == work {
 			return d
@@ -137,10 +138,10 @@ func (h *Health) Get(w *record.Worker, work record.WorkID) *Doubt {
 func (h *Health) Failed(w *record.Worker, t *record.Task, cause string, unfit bool, now int64) {
 	d := h.Get(w, t.Work())
 	if d == nil {
-		d = &Doubt{worker: w, Work: t.Work(), job: t.WorkJob(), Name: t.DescribeWork(), By: t.By}
+		d = &FailureRecord{worker: w, Work: t.Work(), job: t.WorkJob(), Name: t.DescribeWork(), By: t.By}
 	}
-	list := slices.DeleteFunc(h.ByWorker[w], func(o *Doubt) bool { return o == d })
-	if len(list) == MaxDoubts {
+	list := slices.DeleteFunc(h.ByWorker[w], func(o *FailureRecord) bool { return o == d })
+	if len(list) == MaxFailureRecords {
 		heap.Remove(&h.reviews, list[0])
 		list = slices.Delete(list, 0, 1)
 	}
@@ -233,7 +234,7 @@ func (h *Health) Acquit(w *record.Worker, work record.WorkID, f record.FailedOn)
 }
 
 // quarantine quarantines a worker for a work, unless too many works have such workers.
-func (h *Health) quarantine(d *Doubt, now int64) {
+func (h *Health) quarantine(d *FailureRecord, now int64) {
 	pause := min(max(2*d.Pause, FirstPause), LongestPause)
 	if !h.listAside(d.Work, reviewTime(now+pause)+LongestPause) {
 		return
@@ -266,7 +267,7 @@ func (h *Health) hasAside(work record.WorkID) bool {
 // reviewTime returns the first time from at on at which a review can take place.
 func reviewTime(at int64) int64 { return (at + reviewStep - 1) / reviewStep * reviewStep }
 
-func (h *Health) reviewAfter(d *Doubt, now, pause int64) {
+func (h *Health) reviewAfter(d *FailureRecord, now, pause int64) {
 	d.ReviewAt = reviewTime(now + pause)
 	heap.Update(&h.reviews, d, true)
 }
@@ -334,12 +335,12 @@ func runningJobs(workers []*record.Worker) map[string][]*record.Worker {
 	return jobs
 }
 
-func (h *Health) remove(d *Doubt) {
+func (h *Health) remove(d *FailureRecord) {
 	heap.Remove(&h.reviews, d)
-	h.ByWorker[d.worker] = slices.DeleteFunc(h.ByWorker[d.worker], func(o *Doubt) bool { return o == d })
+	h.ByWorker[d.worker] = slices.DeleteFunc(h.ByWorker[d.worker], func(o *FailureRecord) bool { return o == d })
 }
 
-// Forget removes all doubts and streaks of a worker.
+// Forget removes all failure records and streaks of a worker.
 func (h *Health) Forget(w *record.Worker) {
 	h.endStreaks(w, func(*Streak) bool { return true })
 	if len(h.ByWorker[w]) == 0 {
@@ -352,7 +353,7 @@ func (h *Health) Forget(w *record.Worker) {
 	h.changed(w)
 }
 
-// changed applies and stores the doubts of a worker.
+// changed applies and stores the failure records of a worker.
 func (h *Health) changed(w *record.Worker) {
 	h.mark(w)
 	h.store(w)
@@ -384,15 +385,15 @@ func (h *Health) markWorker(w *record.Worker) {
 
 // Keys of the records of Health.
 const (
-	QuarantinedWorksKey = "H"
-	DoubtsPrefix        = "H/"
-	StreaksPrefix       = "HS/"
+	QuarantinedWorksKey  = "H"
+	FailureRecordsPrefix = "H/"
+	StreaksPrefix        = "HS/"
 )
 
 func (h *Health) store(w *record.Worker) {
 	list := h.ByWorker[w]
 	if len(list) == 0 {
-		h.Rec.Delete(DoubtsPrefix + w.ID)
+		h.Rec.Delete(FailureRecordsPrefix + w.ID)
 		return
 	}
 	b := wire.AppendString([]byte{record.RecordVersion}, w.ID)
@@ -412,15 +413,19 @@ func (h *Health) store(w *record.Worker) {
 		b = wire.AppendBool(b, d.Unfit)
 		b = wire.AppendBool(b, d.Aside)
 	}
-	h.Rec.Put(DoubtsPrefix+w.ID, b)
+	h.Rec.Put(FailureRecordsPrefix+w.ID, b)
 }
 
-func (d *Doubt) texts() [5]*string { return [...]*string{&d.job, &d.Name, &d.By, &d.Task, &d.Cause} }
+func (d *FailureRecord) texts() [5]*string {
+	return [...]*string{&d.job, &d.Name, &d.By, &d.Task, &d.Cause}
+}
 
-func (d *Doubt) times() [4]*int64 { return [...]*int64{&d.since, &d.failedAt, &d.Pause, &d.ReviewAt} }
+func (d *FailureRecord) times() [4]*int64 {
+	return [...]*int64{&d.since, &d.failedAt, &d.Pause, &d.ReviewAt}
+}
 
-// LoadDoubts loads the doubts of one worker.
-func (h *Health) LoadDoubts(b []byte, workers *List) error {
+// LoadFailureRecords loads the failure records of one worker.
+func (h *Health) LoadFailureRecords(b []byte, workers *List) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of a worker's failures", Got: v, Want: record.RecordVersion}
@@ -430,7 +435,7 @@ func (h *Health) LoadDoubts(b []byte, workers *List) error {
 		return wire.ErrCorrupt
 	}
 	for range r.Count() {
-		d := &Doubt{worker: w, Work: record.WorkID(r.Uint())}
+		d := &FailureRecord{worker: w, Work: record.WorkID(r.Uint())}
 		for _, text := range d.texts() {
 			*text = r.String()
 		}

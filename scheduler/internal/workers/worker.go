@@ -47,30 +47,31 @@ func readAverages(r *wire.Reader) (list []record.PoolAverage) {
 
 // JobSurvey describes the workers of a job with stragglers.
 type JobSurvey struct {
-	Job           *record.Job
-	Machines      *Machines
-	Doubts        map[string]int // by worker
-	HostDoubts    map[uint64]int // the strongest doubt of each machine
-	TrustedAtWork bool           // a trusted worker runs a task of the job, so it will soon have a slot or a straggler
-	Misses        int            // see MaxMisses
+	Job                *record.Job
+	Machines           *Machines
+	FailureRecords     map[string]int // by worker
+	HostFailureRecords map[uint64]int // the worst failure record of each machine
+	TrustedAtWork      bool           // a trusted worker runs a task of the job, so it will soon have a slot or a straggler
+	Misses             int            // see MaxMisses
 }
 
-// DoubtOf returns the strongest reason against a worker. Until it has results, the reasons against its machine count too.
-func (v *JobSurvey) DoubtOf(w *record.Worker) int {
+// FailureRecordOf returns the strongest reason against a worker. Until it has results, the reasons
+// against its machine count too.
+func (v *JobSurvey) FailureRecordOf(w *record.Worker) int {
 	if v.Job.Tallies.HasResults(w.ID) {
-		return v.Doubts[w.ID]
+		return v.FailureRecords[w.ID]
 	}
-	return max(v.Doubts[w.ID], v.HostDoubts[w.Host])
+	return max(v.FailureRecords[w.ID], v.HostFailureRecords[w.Host])
 }
 
 // Suspect records a reason against a worker, which can be nil.
-func (v *JobSurvey) Suspect(w *record.Worker, doubt int) {
+func (v *JobSurvey) Suspect(w *record.Worker, failureRecord int) {
 	if w == nil {
 		return
 	}
-	v.Doubts[w.ID] = max(v.Doubts[w.ID], doubt)
+	v.FailureRecords[w.ID] = max(v.FailureRecords[w.ID], failureRecord)
 	if host := v.Machines.HostOf(w); host != 0 {
-		v.HostDoubts[host] = max(v.HostDoubts[host], doubt)
+		v.HostFailureRecords[host] = max(v.HostFailureRecords[host], failureRecord)
 	}
 }
 
