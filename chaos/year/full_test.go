@@ -61,7 +61,7 @@ func TestFullFarm(t *testing.T) {
 	}
 }
 
-// backlog drives the mails through their troubles.
+// backlog drives the mails through their incidents.
 type backlog struct {
 	*farm
 	others *bystanders
@@ -69,12 +69,12 @@ type backlog struct {
 	mails  int // that the farm has accepted
 }
 
-// live lives through the next step with a trouble, and logs its figures.
-func (b *backlog) live(name string, trouble func()) {
+// live lives through the next step with an incident, and logs its figures.
+func (b *backlog) live(name string, incident func()) {
 	began := time.Now()
 	b.stall.Reset(patience)
 	b.others.nextStep()
-	trouble()
+	incident()
 	pause := b.others.endStep()
 	resident, mapped := b.peaks.take()
 	b.t.Logf("%s: took %v, longest pause %v, peak of a node %d MiB resident and %d MiB for ulimit, account then at %d%%",

@@ -24,14 +24,16 @@ type usage struct {
 	disk     int
 }
 
-// calmLimits apply to a node without large tasks. Its heap has 32 for the buffers of proposals, 16 for the buffer of the log, and
-// 16 for the recent attempts. Its disk has 80 for the entries of the log, 32 for the unused parts of their segments, and 48 for
-// the free pages of the state file. The rest is for the node itself and for garbage. After the worst trouble of the full year,
-// a leader has about 90 of live heap and 230 resident.
+// calmLimits apply to a node without large tasks. Its heap has 32 for the buffers of proposals, 16
+// for the buffer of the log, and 16 for the recent attempts. Its disk has 80 for the entries of the
+// log, 32 for the unused parts of their segments, and 48 for the free pages of the state file. The
+// rest is for the node itself and for garbage. After the worst incident of the full year, a leader
+// has about 90 of live heap and 230 resident.
 var calmLimits = usage{resident: 320, heap: 112, disk: 192}
 
-// troubledLimits returns the limits at the height of a trouble. Results and earlier errors get no memory.
-func troubledLimits(size trouble) usage {
+// troubledLimits returns the limits at the height of an incident. Results and earlier errors get no
+// memory.
+func troubledLimits(size incident) usage {
 	const logCache, parcelsPerMiB = 32, 256 // a waiting task keeps the beginnings of its last eight errors
 	heap := calmLimits.heap + logCache + size.parcels/parcelsPerMiB
 	return usage{resident: 3 * heap, heap: heap, disk: math.MaxInt}
@@ -39,7 +41,7 @@ func troubledLimits(size trouble) usage {
 
 // The growth that still counts as level.
 const (
-	heapMargin           = 16             // MiB, for the recent attempts and the buffers of a node that has missed the worst trouble
+	heapMargin           = 16             // MiB, for the recent attempts and the buffers of a node that has missed the worst incident
 	residentMargin       = 4 * heapMargin // a small heap grows fourfold between two collections
 	recordsMarginPercent = 10             // for numbers that get more digits
 )

@@ -21,38 +21,39 @@ type size struct {
 	stepsPerTenth int
 	ordersPerStep int
 	customers     int // so few that the histories of their namespaces are full after a tenth
-	usual, worst  trouble
+	usual, worst  incident
 	// A leader keeps the replaced values of namespaces for up to a minute, and no event marks their end. If they have
 	// megabytes, a pause before each measurement keeps them from hiding a leak.
 	pause time.Duration
 }
 
-// The reports of the worst trouble exceed what the log keeps, so the node that is away needs a snapshot.
+// The reports of the worst incident exceed what the log keeps, so the node that is away needs a
+// snapshot.
 var (
 	shortSize = size{
 		stepsPerTenth: 110,
 		ordersPerStep: 2,
 		customers:     8,
-		usual:         trouble{parcels: 20, reports: 5},
-		worst:         trouble{parcels: 500, reports: 300},
+		usual:         incident{parcels: 20, reports: 5},
+		worst:         incident{parcels: 500, reports: 300},
 	}
 	fullSize = size{
 		stepsPerTenth: 3050,
 		ordersPerStep: 4,
 		customers:     200,
-		usual:         trouble{parcels: 500, reports: 5},
-		worst:         trouble{parcels: 20_000, reports: 3000},
+		usual:         incident{parcels: 500, reports: 5},
+		worst:         incident{parcels: 20_000, reports: 3000},
 		pause:         time.Minute,
 	}
 )
 
-// TestYear lives through ten parts of a year, and compares the nodes after the first with those after the last.
-// The first has the worst trouble, which fills the buffers of the nodes, so that later growth is a leak. After it no
-// node restarts, because that would hide a leak.
+// TestYear lives through ten parts of a year, and compares the nodes after the first with those
+// after the last. The first has the worst incident, which fills the buffers of the nodes, so that
+// later growth is a leak. After it no node restarts, because that would hide a leak.
 func TestYear(t *testing.T) {
 	tier.Gate(t)
 	r := startRun(t)
-	r.liveTenth(r.liveWorstTrouble)
+	r.liveTenth(r.liveWorstIncident)
 	time.Sleep(r.size.pause)
 	limits := map[int]usage{}
 	for node, u := range r.awaitUsage("after a tenth", sameLimits(calmLimits)) {
@@ -61,7 +62,7 @@ func TestYear(t *testing.T) {
 	early := r.recordBytes()
 
 	for range 9 {
-		r.liveTenth(r.liveUsualTrouble)
+		r.liveTenth(r.liveUsualIncident)
 	}
 	time.Sleep(r.size.pause)
 	r.awaitUsage("after the year", limits)
@@ -112,12 +113,12 @@ func (r *run) startPoller() {
 	r.nextPoll = first.ID
 }
 
-// liveTenth lives through a tenth of the year. Its troubles end in the first half, so that farm has forgotten
-// their tasks at its end.
-func (r *run) liveTenth(liveTrouble func() (checked []string)) {
+// liveTenth lives through a tenth of the year. Its incidents end in the first half, so that farm
+// has forgotten their tasks at its end.
+func (r *run) liveTenth(liveIncident func() (checked []string)) {
 	first := r.step
 	r.pauseAudits()
-	troubled := liveTrouble()
+	troubled := liveIncident()
 	r.liveUntil(first + r.size.stepsPerTenth/2)
 	r.compare()
 	r.resumeAudits()

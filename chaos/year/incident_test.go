@@ -10,17 +10,18 @@ import (
 	"farm/tasks"
 )
 
-// trouble is an outage of the carrier, and a batch of reports that nobody waits for.
-type trouble struct{ parcels, reports int }
+// incident is an outage of the carrier, and a batch of reports that nobody waits for.
+type incident struct{ parcels, reports int }
 
-// troubledTasks are the IDs of the tasks of a trouble. The input of each task is its position.
+// troubledTasks are the IDs of the tasks of an incident. The input of each task is its position.
 type troubledTasks struct{ parcels, reports []string }
 
-// samples is the greatest number of parcels, and of reports, that the test reads after a trouble.
+// samples is the greatest number of parcels, and of reports, that the test reads after an incident.
 const samples = 10
 
-// beginTrouble returns at the height of a trouble: all reports are stored, and each parcel has failed in each step.
-func (r *run) beginTrouble(size trouble) troubledTasks {
+// beginIncident returns at the height of an incident: all reports are stored, and each parcel has
+// failed in each step.
+func (r *run) beginIncident(size incident) troubledTasks {
 	r.shop.carrierDown.Store(true)
 	backoff := r.shop.calendar.delayOf(1)
 	ids := troubledTasks{
@@ -45,8 +46,9 @@ func numbered[Out any](h tasks.Handler[int, Out], n int) []tasks.Task {
 	return list
 }
 
-// endTrouble repairs the carrier, and checks samples of the results. It returns the IDs of the samples.
-func (r *run) endTrouble(ids troubledTasks) (checked []string) {
+// endIncident repairs the carrier, and checks samples of the results. It returns the IDs of the
+// samples.
+func (r *run) endIncident(ids troubledTasks) (checked []string) {
 	r.shop.carrierDown.Store(false)
 	r.liveStep()
 	r.awaitIdle(carrierQueue)
@@ -105,23 +107,24 @@ func (r *run) checkNoProblems() {
 	})
 }
 
-func (r *run) liveUsualTrouble() (checked []string) {
-	return r.endTrouble(r.beginTrouble(r.size.usual))
+func (r *run) liveUsualIncident() (checked []string) {
+	return r.endIncident(r.beginIncident(r.size.usual))
 }
 
-// liveWorstTrouble lives through a trouble that must not fill the memory. A node misses it, and returns at its height.
-func (r *run) liveWorstTrouble() (checked []string) {
+// liveWorstIncident lives through an incident that must not fill the memory. A node misses it, and
+// returns at its height.
+func (r *run) liveWorstIncident() (checked []string) {
 	away := r.follower()
 	r.must(r.nodes.Kill(away))
 	segments := r.logSegments(away)
-	ids := r.beginTrouble(r.size.worst)
+	ids := r.beginIncident(r.size.worst)
 	limits := sameLimits(troubledLimits(r.size.worst))
 	delete(limits, away)
 	r.awaitUsage("in the worst trouble", limits)
 	r.awaitRemoved(segments) // a leader holds the entries for a silent follower for some seconds
 	logged := len(r.nodeLog(away))
 	r.must(r.nodes.Restart(r.life, away))
-	checked = r.endTrouble(ids)
+	checked = r.endIncident(ids)
 	r.awaitEqualNodes()
 	if !strings.Contains(r.nodeLog(away)[logged:], "this node receives a copy of the state") {
 		r.t.Fatalf("node %d has caught up without a snapshot", away+1)
