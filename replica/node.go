@@ -139,7 +139,7 @@ func (n *Node) registerData() {
 func newNode(cfg Config) *Node {
 	n := &Node{cfg: cfg, life: background.NewGroup(), done: make(chan struct{}), workerDone: make(chan struct{})}
 	if cfg.HTTP.Address != "" {
-		n.observer.Metrics = monitor.NewMetrics((&figures{Node: n}).collect)
+		n.observer.Metrics = monitor.NewMetrics((&metrics{Node: n}).collect)
 	}
 	return n
 }

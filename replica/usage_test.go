@@ -98,7 +98,7 @@ func TestUsageReachesClients(t *testing.T) {
 		} {
 			w.send(&api.FromWorker{Use: step.use})
 			eventually(t, "the use of the worker", func() bool {
-				w.send(&api.FromWorker{}) // a heartbeat keeps the figures
+				w.send(&api.FromWorker{}) // a heartbeat keeps the metrics
 				s, err := c.Status(ctx)
 				must(err)
 				last := s.Workers[len(s.Workers)-1]

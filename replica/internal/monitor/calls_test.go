@@ -9,7 +9,7 @@ import (
 	"farm/scheduler/record"
 )
 
-func TestFiguresOfCalls(t *testing.T) {
+func TestMetricsOfCalls(t *testing.T) {
 	program := []byte("program")
 	hash := chunk.HashOf(program)
 	executable := record.Executable{Arch: "amd64", Content: chunk.Manifest{Size: uint64(len(program)), Chunks: []chunk.Hash{hash}}}

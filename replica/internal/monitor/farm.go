@@ -10,7 +10,7 @@ import (
 // ViewFunc calls a function with the locked state, like fsm.Machine.View.
 type ViewFunc func(func(*scheduler.State))
 
-// Farm adds the figures of the whole farm. now is the log time.
+// Farm adds the metrics of the whole farm. now is the log time.
 func (s Scrape) Farm(view ViewFunc, now int64) {
 	type capacity struct{ workers, busy, free, draining int }
 	type quarantinedWorker struct{ id, cause string }

@@ -6,7 +6,7 @@ import (
 	"farm/scheduler/record"
 )
 
-func TestFiguresOfLoops(t *testing.T) {
+func TestMetricsOfLoops(t *testing.T) {
 	o := newObserved(t)
 	loop := &record.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 3, Task: &record.Submit{Kind: record.Run}}
 	o.apply(0, &record.RaiseLevel{Level: record.NewestLevel}, loop)

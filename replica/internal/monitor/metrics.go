@@ -28,7 +28,7 @@ type Metrics struct {
 	scrapers  *scrapers
 }
 
-// NewMetrics returns metrics that call collect in each scrape, to add the present figures.
+// NewMetrics returns metrics that call collect in each scrape, to add the present metrics.
 func NewMetrics(collect func(Scrape)) *Metrics {
 	r := prometheus.NewRegistry()
 	m := &Metrics{scrapers: &scrapers{}, registry: r, tasks: newTaskCounters(r), calls: newCallCounters(r), logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{
@@ -70,11 +70,11 @@ type scrapeFunc func(Scrape)
 func (scrapeFunc) Describe(chan<- *prometheus.Desc)       {}
 func (f scrapeFunc) Collect(out chan<- prometheus.Metric) { f(Scrape{out}) }
 
-// Scrape receives the figures for one request. Its methods can block, so the caller must hold no
+// Scrape receives the metrics for one request. Its methods can block, so the caller must hold no
 // lock. Labels are pairs of a name and a value.
 type Scrape struct{ out chan<- prometheus.Metric }
 
-// Gauge adds a figure that can rise and fall.
+// Gauge adds a metric that can rise and fall.
 func (s Scrape) Gauge(name, help string, value float64, labels ...string) {
 	s.add(prometheus.GaugeValue, name, help, value, labels)
 }
@@ -88,7 +88,7 @@ func (s Scrape) Flag(name, help string, on bool, labels ...string) {
 	s.Gauge(name, help, value, labels...)
 }
 
-// Counter adds a figure that only rises.
+// Counter adds a metric that only rises.
 func (s Scrape) Counter(name, help string, value uint64) {
 	s.add(prometheus.CounterValue, name, help, float64(value), nil)
 }

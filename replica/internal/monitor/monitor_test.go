@@ -91,7 +91,7 @@ var (
 	workerUp = &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}
 )
 
-func TestFiguresOfATask(t *testing.T) {
+func TestMetricsOfATask(t *testing.T) {
 	o := newObserved(t)
 	o.apply(0, submit("a", "q", atOnce))
 	o.apply(5, workerUp)
@@ -131,7 +131,7 @@ func TestBadInputOfAPipelineIsOneFailure(t *testing.T) {
 		`failures_total{cause="panic",queue="q"} 1`, `failures_total{cause="other",queue="q"} 0`)
 }
 
-func TestFiguresOfReruns(t *testing.T) {
+func TestMetricsOfReruns(t *testing.T) {
 	o := newObserved(t)
 	change := func(id string) {
 		c := report(id, 1, record.Success, "")

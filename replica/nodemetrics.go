@@ -23,13 +23,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// figures reads the present figures of a node for its metrics.
-type figures struct {
+// metrics reads the present metrics of a node for its metrics.
+type metrics struct {
 	*Node
 	reported sync.Map // newest index that each member has reported, by its ID
 }
 
-func (n *figures) collect(s monitor.Scrape) {
+func (n *metrics) collect(s monitor.Scrape) {
 	s.Gauge("farm_node_info", "Always 1. The labels describe the node.", 1, "id", n.store.ID, "version", n.cfg.Version)
 	s.Gauge("farm_feature_level", "Feature level of the farm.", float64(n.store.Level()))
 	n.collectRaft(s)
@@ -52,7 +52,7 @@ func (n *figures) collect(s monitor.Scrape) {
 	}
 }
 
-func (n *figures) collectRaft(s monitor.Scrape) {
+func (n *metrics) collectRaft(s monitor.Scrape) {
 	r := n.store.Raft.Stats()
 	s.Flag("farm_raft_has_leader", "1 if the node knows a leader.", n.store.LeaderAPI() != "")
 	s.Flag("farm_raft_is_leader", "1 if the node leads.", n.store.Leads())
@@ -63,7 +63,7 @@ func (n *figures) collectRaft(s monitor.Scrape) {
 	s.Counter("farm_raft_proposals_total", "Commands that the node has proposed.", r.Commands)
 }
 
-func (n *figures) collectResources(s monitor.Scrape) {
+func (n *metrics) collectResources(s monitor.Scrape) {
 	if d := n.folder.ReadDisk(n.store.FSM, n.log); d.Needed > 0 {
 		n.store.FSM.View(func(state *scheduler.State) {
 			if state.Full() != "" {
@@ -76,7 +76,7 @@ func (n *figures) collectResources(s monitor.Scrape) {
 	s.Limits(n.limitUsages()...)
 }
 
-// describe adds figures to the node's description of itself.
+// describe adds metrics to the node's description of itself.
 func (n *Node) describe(v *api.NodeInfo) {
 	v.Refused, v.Withdrawn = n.dispatch.LateWork()
 	v.NearLimits = service.NearLimits(n.limitUsages())
@@ -115,7 +115,7 @@ func (n *Node) limitUsages() []record.LimitUsage {
 }
 
 // collectMembers adds the leader's view of the members. A silent member keeps its last known index.
-func (n *figures) collectMembers(s monitor.Scrape) {
+func (n *metrics) collectMembers(s monitor.Scrape) {
 	ctx, cancel := context.WithTimeout(n.life.Ctx, membership.OwnViewTimeout)
 	defer cancel()
 	own := n.store.FSM.Applied()
