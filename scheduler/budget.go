@@ -208,8 +208,8 @@ func (s *State) historyFits(t *record.Task, a *record.Access) bool {
 	return needed <= budget
 }
 
-// historyBudget returns the bytes of replaced values that a transaction can keep. The account counts
-// twice, because of its garbage.
+// historyBudget returns the bytes of replaced values that a transaction can keep. The memory budget
+// counts twice, because of its garbage.
 func (s *State) historyBudget() uint64 {
 	free := bytesBelow(s.memory.NodeMemory(s.Level), record.BaseMemory+2*s.memoryUsed())
 	return max(free/record.StoredCopies, record.MaxWholeBytes)

@@ -55,7 +55,7 @@ const MemoryForSmallWorkBudgets = active.WorkBudgetPart * (record.TaskMemory - 1
 // CheckInvariants compares all redundant data of a state.
 func CheckInvariants(s *State) error {
 	checks := []func(*State) error{checkLive, checkLines, checkSchedules, checkJobs, checkParkedCounts,
-		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed, checkShares, checkAllocations}
+		checkBodies, checkHistories, checkMemoryBudget, checkBacklogs, checkDoomed, checkShares, checkAllocations}
 	if !s.hasPendingChanges() {
 		checks = append(checks, checkTasks, checkClaims, checkBlocked, checkReady, checkDue, checkOrdered)
 	}

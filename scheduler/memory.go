@@ -9,9 +9,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// Each node holds all live tasks, open jobs, keys and namespaces in memory. One account estimates that memory. It is a
-// function of the records, so all replicas agree. The state does not know the nodes: the leader sets the limit of the account
-// from the memory of the smallest node, with SetMemory.
+// Each node holds all live tasks, open jobs, keys and namespaces in memory. One memory budget
+// estimates that memory. It is a function of the records, so all replicas agree. The state does not
+// know the nodes: the leader sets the limit of the memory budget from the memory of the smallest
+// node, with SetMemory.
 //
 // At the limit the farm refuses the work of clients that would add to a backlog (memory_backlog.go). Accepted tasks can go on
 // adding subtasks and namespaces in a reserve above the limit. To spare the reserve, their subtasks then start before other tasks.
@@ -21,7 +22,8 @@ import (
 // reservePart divides the limit to give the reserve above it.
 const reservePart = 4
 
-// Memory returns the account of memory in bytes. Its Object is the node that decides the limit, and its Max is 0 without a limit.
+// Memory returns the memory budget in bytes. Its Object is the node that decides the limit, and its
+// Max is 0 without a limit.
 func (s *State) Memory() record.LimitUsage {
 	return record.LimitUsage{Name: "memory", Used: s.memoryUsed(), Max: s.memory.Limit.Bytes, Object: s.memory.Limit.Node}
 }
@@ -35,23 +37,25 @@ func (s *State) memoryOfJobs() uint64 {
 	return s.memory.Jobs + uint64(len(s.jobs.Open)*record.JobMemory)
 }
 
-// memoryIsFull reports whether the account has reached its limit.
+// memoryIsFull reports whether the memory budget has reached its limit.
 func (s *State) memoryIsFull() bool {
 	limit := s.memory.Limit.Bytes
 	return limit > 0 && s.memoryUsed() >= limit
 }
 
-// reserveIsUsed reports whether the account has reached the end of the reserve above its limit.
+// reserveIsUsed reports whether the memory budget has reached the end of the reserve above its
+// limit.
 func (s *State) reserveIsUsed() bool {
 	limit := s.memory.Limit.Bytes
 	return limit > 0 && s.memoryOfWork() >= limit+limit/reservePart
 }
 
-// memoryOfWork returns the account without the causes. An outage gives each task of a backlog some causes, which must not take
-// the room for its subtasks.
+// memoryOfWork returns the memory budget without the causes. An outage gives each task of a backlog
+// some causes, which must not take the room for its subtasks.
 func (s *State) memoryOfWork() uint64 { return s.memoryUsed() - s.memory.Causes }
 
-// memoryForOrdered refuses the report of a task that cannot wait for memory, once the account is far above its limit.
+// memoryForOrdered refuses the report of a task that cannot wait for memory, once the memory budget
+// is far above its limit.
 func (s *State) memoryForOrdered(t *record.Task, c *record.Complete, children []*record.Submit) record.Result {
 	if !t.MustKeepOrder() {
 		return record.Result{Code: record.OK}
@@ -99,7 +103,7 @@ func (s *State) lackOfMemory(token string) record.Result {
 		limit.Bytes>>20, limit.Node, s.blameBacklog(token))
 }
 
-// needsMemory reports whether a submission would add to a full account.
+// needsMemory reports whether a submission would add to a full memory budget.
 func (s *State) needsMemory(c *record.Submit) bool {
 	if s.steps.NeedsPart(c.Step) {
 		return false
@@ -126,13 +130,13 @@ func (s *State) changeNeedsMemory(c *record.Submit) bool {
 	return slices.ContainsFunc(c.Options.Imports(), func(im record.Import) bool { return im.Written && stays(im.Name) })
 }
 
-// This file has the rules of a full account below the level OwnLongLivedMemory. Old logs and farms
-// with older nodes need them exactly as they are.
+// This file has the rules of a full memory budget below the level OwnLongLivedMemory. Old logs and
+// farms with older nodes need them exactly as they are.
 //
-// Below the level OwnBacklogs, a full account refuses all new work. Beyond the reserve, a report
-// can then add only one subtask or namespace, unless the next stage is small. The level OwnBacklogs
-// has backlogs, but no long-lived memory: namespaces and delayed tasks get one share, like all
-// other work.
+// Below the level OwnBacklogs, a full memory budget refuses all new work. Beyond the reserve, a
+// report can then add only one subtask or namespace, unless the next stage is small. The level
+// OwnBacklogs has backlogs, but no long-lived memory: namespaces and delayed tasks get one share,
+// like all other work.
 
 // outgrewMemory reports whether a successful report must wait, once the reserve is used up.
 func (s *State) outgrewMemory(t *record.Task, children []*record.Submit, namespaces int) bool {

@@ -12,15 +12,15 @@ import (
 	"farm/scheduler/since"
 )
 
-// One dead worker can fill the account with its tasks. If the farm then refused all work, that
-// outage would stop every other service. So a full account stops only the work that adds to a large
-// backlog. A backlog is large if it exceeds its equal share of an allowance, so the small ones
-// together need little memory.
+// One dead worker can fill the memory budget with its tasks. If the farm then refused all work,
+// that outage would stop every other service. So a full memory budget stops only the work that adds
+// to a large backlog. A backlog is large if it exceeds its equal share of an allowance, so the
+// small ones together need little memory.
 //
 // Long-lived memory is what a healthy service holds for long: its namespaces, and its sleeping
 // timers. A share would be far too small for that, so long-lived memory can grow to half of the
-// limit. For example, mails fill the account of a shop with 50,000 customers. The farm refuses
-// further mails, but takes a new customer with its timer.
+// limit. For example, mails fill the memory budget of a shop with 50,000 customers. The farm
+// refuses further mails, but takes a new customer with its timer.
 
 const (
 	allowancePart = 8 // divides the limit to give the allowance
@@ -32,8 +32,8 @@ const (
 )
 
 // share returns the bytes from which a backlog is large. An upgrade or a smaller node can put the
-// account far above its limit. At twice the limit, all backlogs are large. Wanted failures do not
-// count for that, because only further work removes them: a deployment with a fix, and retries.
+// memory budget far above its limit. At twice the limit, all backlogs are large. Wanted failures do
+// not count for that, because only further work removes them: a deployment with a fix, and retries.
 func (s *State) share() uint64 {
 	limit := s.memory.Limit.Bytes
 	if s.memoryOfWork()-s.retention.Kept.WantedMemory >= 2*limit {
@@ -42,14 +42,14 @@ func (s *State) share() uint64 {
 	return limit / allowancePart / uint64(max(s.memory.Backlogs.Number, leastShares))
 }
 
-// isFarAboveLimit reports whether the account has passed its reserve by as much again.
+// isFarAboveLimit reports whether the memory budget has passed its reserve by as much again.
 func (s *State) isFarAboveLimit() bool {
 	limit := s.memory.Limit.Bytes
 	return s.memoryOfWork() >= limit+2*(limit/reservePart)
 }
 
 // spareIn returns the bytes that a backlog or pool of long-lived memory can still take in a full
-// account.
+// memory budget.
 func (s *State) spareIn(id record.BacklogID) uint64 {
 	share, longLived := s.share(), s.memory.Limit.Bytes/longLivedPart
 	if s.isFarAboveLimit() {
@@ -202,7 +202,7 @@ func (s *State) resumesTimer(next record.OwnerKey, parent *record.Task) bool {
 	return owner == next
 }
 
-// LargestBacklog describes the largest part of the account of memory for people.
+// LargestBacklog describes the largest part of the memory budget for people.
 func (s *State) LargestBacklog() string { return s.describeLargest(s.memory.Backlogs.Largest()) }
 
 func (s *State) describeLargest(o *record.BacklogOwner) string {

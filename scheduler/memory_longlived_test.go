@@ -136,7 +136,7 @@ func TestFreeMemoryEndsWaits(t *testing.T) {
 	}
 }
 
-// Another backlog keeps the account beyond its reserve.
+// Another backlog keeps the memory budget beyond its reserve.
 func TestEmptyBacklogEndsItsWaits(t *testing.T) {
 	f := newTwoServices(t)
 	f.must(&record.RaiseLevel{Level: since.OwnLongLivedMemory})

@@ -13,8 +13,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// checkAccount compares the account of memory with a count from the beginning.
-func checkAccount(s *State) error {
+// checkMemoryBudget compares the memory budget with a count from the beginning.
+func checkMemoryBudget(s *State) error {
 	var tasks, causes, jobs uint64
 	var stages [active.CountedStages]uint64
 	for _, t := range s.tasks.ByID {
@@ -192,8 +192,9 @@ func liveHeap() int {
 	return int(stats.HeapAlloc)
 }
 
-// TestAccountFollowsTheHeap compares the account with the memory that a state needs beside its records.
-func TestAccountFollowsTheHeap(t *testing.T) {
+// TestMemoryBudgetFollowsTheHeap compares the memory budget with the memory that a state needs
+// beside its records.
+func TestMemoryBudgetFollowsTheHeap(t *testing.T) {
 	tier.Gate(t)
 	const count = 7500 // the maps have just grown
 	handler := func(o record.TaskOptions) *record.TaskOptions {
@@ -242,7 +243,8 @@ func TestAccountFollowsTheHeap(t *testing.T) {
 	compareWithHeap(t, "withheld", bufferedSuperstep(t, count), count)
 }
 
-// compareWithHeap checks the account of a state with count objects. The caller must not use the state afterwards.
+// compareWithHeap checks the memory budget of a state with count objects. The caller must not use
+// the state afterwards.
 func compareWithHeap(t *testing.T, shape string, s *State, count int) {
 	s.Settle()
 	records, counted := s.rec, int(s.memoryUsed())
@@ -343,7 +345,8 @@ func (f smallFarm) work(report func(*record.Task) *record.Complete) (discarded i
 	return discarded
 }
 
-// The errors of an outage lift a full account above the reserve. They end with their tasks, so no success is discarded.
+// The errors of an outage lift a full memory budget above the reserve. They end with their tasks,
+// so no success is discarded.
 func TestBacklogFinishesAfterOutage(t *testing.T) {
 	f := newSmallFarm(t, 100_000, 1)
 	f.must(&record.Submit{ID: "shop", Kind: record.Run})

@@ -169,7 +169,7 @@ func TestCommandsInAPause(t *testing.T) {
 			}
 		}
 		for _, w := range twins {
-			if err := errors.Join(w.same(s), checkLines(s), g.checkJobs(s), checkAccount(s)); err != nil {
+			if err := errors.Join(w.same(s), checkLines(s), g.checkJobs(s), checkMemoryBudget(s)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -153,7 +153,7 @@ func (h *history) follow(t *record.Task, c record.Command) error {
 // check compares all redundant data of the state.
 func (h *history) check(s *State) error {
 	checks := []func(*State) error{checkLines, checkSchedules, h.checkNamespaces, checkParts, checkRetained, checkParked,
-		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed}
+		checkBodies, checkHistories, checkMemoryBudget, checkBacklogs, checkDoomed}
 	if !s.hasPendingChanges() {
 		checks = append(checks, checkTasks, checkWorkers, checkClaims, checkBlocked, checkReady, checkNeeds, h.flow.check, checkDue, h.checkDependents, checkOrdered)
 	}

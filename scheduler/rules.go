@@ -22,7 +22,7 @@ type rules[C record.Command] struct {
 
 	// adds reports whether the command adds new tasks or data, which full disks forbid.
 	adds func(*State, C) bool
-	// backlog reports whether the command must wait while the account of memory is full.
+	// backlog reports whether the command must wait while the memory budget is full.
 	backlog func(*State, C) bool
 	// holds returns the options whose programs and files the command will hold, so that Step checks
 	// them before anything changes. It returns nil for a command that is refused or repeats another

@@ -201,7 +201,8 @@ func (s *State) Room(queue, namespace string) int {
 	return s.roomByNumber(queue, namespace)
 }
 
-// RoomFor is like Room, but also knows the room that a full account of memory has for tasks like this one. It reads no body.
+// RoomFor is like Room, but also knows the room that a full memory budget has for tasks like this
+// one. It reads no body.
 func (s *State) RoomFor(c *record.Submit) int {
 	free := s.roomByNumber(c.Options.QueueName(), c.Namespace)
 	switch {

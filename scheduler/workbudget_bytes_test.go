@@ -97,7 +97,7 @@ func TestLargeTransactionKeepsItsHistoryIfItFits(t *testing.T) {
 }
 
 // Under ulimit -d of 1 GiB, a real node stores 270 MB of history at once, and dies of 300 MB. With
-// 230 MB in its account, 150 MB just fit.
+// 230 MB in its memory budget, 150 MB just fit.
 func TestHistoryBudgetIsNearTheCapacityOfANode(t *testing.T) {
 	f := newSmallFarm(t, 288<<20, 1)
 	for used, fitting := range map[uint64]uint64{0: 270e6, 230e6: 150e6} {

@@ -35,8 +35,9 @@ var (
 	page = tasks.Declare[int, none]("page", tasks.Task{Queue: campaignQueue})
 )
 
-// TestFullFarm fills the account of memory with one backlog, and then changes all of its tasks at once, three times.
-// No node may die, and the other users of the farm must get the results of their model.
+// TestFullFarm fills the memory budget with one backlog, and then changes all of its tasks at once,
+// three times. No node may die, and the other users of the farm must get the results of their
+// model.
 func TestFullFarm(t *testing.T) {
 	tier.Nightly(t)
 	for _, c := range []struct{ memory, percent int }{{nodeMemory, 100}, {nodeMemory, 125}, {leastNodeMemory, 125}} {
@@ -200,7 +201,7 @@ func (b *backlog) awaitFailed(want int) {
 
 var accountLine = regexp.MustCompile(`(?m)^farm_limit_(used|max)\{.*limit="memory"\} (\S+)$`)
 
-// account returns the bytes in the account of memory, and its limit.
+// account returns the bytes in the memory budget, and its limit.
 func (f *farm) account() (used, limit int) {
 	figures := map[string]int{}
 	f.await(func() error {

@@ -2,8 +2,8 @@ package worker
 
 import "farm/internal/agent"
 
-// A child is a process in the agent's account of memory. An unused child counts with nothing, because it
-// belongs to the reserve.
+// A child is a process in the agent's memory budget. An unused child counts with nothing, because
+// it belongs to the reserve.
 
 // Private implements agent.Process.
 func (c *child) Private() int64 { return c.process.meter.Private() }

@@ -179,7 +179,7 @@ const (
 	LightPart = 2048
 
 	StoredCopies = 3         // of each record in a node, until the record is on disk
-	BaseMemory   = 256 << 20 // bytes that a busy node needs with an empty account
+	BaseMemory   = 256 << 20 // bytes that a busy node needs with an empty memory budget
 )
 
 // BackgroundOp returns the background operation that pays for the bytes of a task without a worker.

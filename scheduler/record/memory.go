@@ -8,7 +8,7 @@ import (
 	"farm/internal/chunk"
 )
 
-// SetMemory sets the limit of the account of memory. It needs the level CountedMemory.
+// SetMemory sets the limit of the memory budget. It needs the level CountedMemory.
 type SetMemory struct {
 	Bytes uint64 // 0: no limit
 	Node  string // the node whose memory decides the limit
@@ -42,9 +42,10 @@ func (t *Task) HurrySubtasks(children []*Submit, isMemoryFull bool) []*Submit {
 	return hurried
 }
 
-// The bytes that objects count in the account of memory, without their texts and lists. They include the entries in the maps,
-// heaps and indexes of a node. The figures are rules of the level CountedMemory, so they cannot follow the size of a struct.
-// TestAccountFollowsTheHeap compares them with the real memory.
+// The bytes that objects count in the memory budget, without their texts and lists. They include
+// the entries in the maps, heaps and indexes of a node. The figures are rules of the level
+// CountedMemory, so they cannot follow the size of a struct. TestMemoryBudgetFollowsTheHeap
+// compares them with the real memory.
 const (
 	TaskMemory      = 720
 	optionsMemory   = 360
@@ -57,7 +58,8 @@ const (
 	JobMemory       = 4 << 10
 )
 
-// Footprint returns the bytes that a live task counts in the account of memory. It reads only what the task's record has.
+// Footprint returns the bytes that a live task counts in the memory budget. It reads only what the
+// task's record has.
 func (t *Task) Footprint() int {
 	n := TaskMemory + TextMemory(t.ID, t.Namespace, t.Job, t.FoldOf, t.Parent, t.By, t.Worker) + Allocated(len(t.Body)) + t.CauseFootprint()
 	for i := range t.Earlier {

@@ -41,7 +41,7 @@ type longLivedKind uint8
 const (
 	NamespaceLongLived longLivedKind = iota + 1
 	FailureLongLived                 // old failed timers and replies that their objects still want
-	LastingLongLived                 // the kept failures of the retention class in OwnerKey.Work; they are outside the account
+	LastingLongLived                 // the kept failures of the retention class in OwnerKey.Work; they are outside the memory budget
 )
 
 // StartsLate reports whether a task of any source was submitted with a delay or a start time.
@@ -52,7 +52,7 @@ func (t *Task) StartsLate() bool {
 	return t.Options != nil && t.Options.StartsLate
 }
 
-// Backlog is a part of the account of memory.
+// Backlog is a part of the memory budget.
 type Backlog struct {
 	Tasks    int
 	Bytes    uint64

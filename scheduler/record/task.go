@@ -175,7 +175,7 @@ type Task struct {
 	// for any. No record has this fact, so only the task of the effect TaskEnded knows it.
 	SentNothing bool
 	CauseBytes  uint16   // the part of counted that is for Causes
-	Counted     uint32   // its bytes in the account of memory; these three fields fill a gap here
+	Counted     uint32   // its bytes in the memory budget; these three fields fill a gap here
 	Causes      []string // of a live task perhaps only the newest: use ReadCauses for all
 	Outcome     []byte
 	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see blob.go

@@ -244,8 +244,8 @@ const (
 	// OwnAllocations is the level from which a worker of "farm worker --slurm" meets the label of each job with its options. So
 	// a job can have a label of its own. See kinds.AllocationLabel.
 	OwnAllocations = 7
-	// CountedMemory is the level from which the account of memory can have a limit, and from which a farm can have
-	// MaxNamespaces. See scheduler/memory.go.
+	// CountedMemory is the level from which the memory budget can have a limit, and from which a
+	// farm can have MaxNamespaces. See scheduler/memory.go.
 	CountedMemory = 7
 	// LastingHomeWorkers is the level from which the loss of a worker leaves its idle namespaces as
 	// they are. See namespaces/holder.go.
@@ -271,7 +271,8 @@ const (
 	FollowingTasks = 8
 	// CommittedSideEffects is the level from which code that can act outside farm is not assigned in advance. See record/worker.go.
 	CommittedSideEffects = 8
-	// OwnBacklogs is the level from which a full account of memory stops only the work that adds to a backlog. See scheduler/memory_backlog.go.
+	// OwnBacklogs is the level from which a full memory budget stops only the work that adds to a
+	// backlog. See scheduler/memory_backlog.go.
 	OwnBacklogs = 8
 	// WaitingSchedules is the level from which a schedule waits for room instead of skipping a run. See scheduler/schedule.go.
 	WaitingSchedules = 8

@@ -56,7 +56,7 @@ type Facts struct {
 	Paused    bool // the farm was restored with a pause, which has not ended
 	Overview  *api.Overview
 	Limits    []*api.LimitUsage // of the state
-	Backlog   string            // describes the largest part of the account of memory
+	Backlog   string            // describes the largest part of the memory budget
 	Schedules []*api.Schedule
 	Loops     []*api.Step
 	// RoundWaits says by the ID of a loop for which other work its round waits.
@@ -221,7 +221,7 @@ var listsOfLimits = map[string]string{
 	"kept_tasks": "farm task list --state succeeded", "kept_bytes": "farm task list --state succeeded",
 }
 
-// memoryLimit is the name of the scheduler's account of memory among the limits.
+// memoryLimit is the name of the scheduler's memory budget among the limits.
 const memoryLimit = "memory"
 
 func (f *finder) memory(l *api.LimitUsage) {

@@ -19,7 +19,7 @@ type arrivingAnswer struct {
 	joiner    superstep.Joiner
 	isPartial bool // further pieces follow
 	isSkipped bool // the leader does not want them
-	reserved  int  // its part of the account; only this field needs the lock of the SessionTable
+	reserved  int  // its part of the memory budget; only this field needs the lock of the SessionTable
 }
 
 // ReceivePieces handles the pieces of answers in a message of a worker. It returns commands like Review. After an

@@ -20,11 +20,12 @@ const (
 	routedDirectMessageBytes = 176
 )
 
-// fastPathAccount counts that memory.
-type fastPathAccount struct{ used, limit int }
+// fastPathBudget counts that memory.
+type fastPathBudget struct{ used, limit int }
 
-// reserve reports whether some bytes fit into the account. If so, it adds them to the account and to the given counter.
-func (m *fastPathAccount) reserve(part *int, bytes int) bool {
+// reserve reports whether some bytes fit into the memory budget. If so, it adds them to the memory
+// budget and to the given counter.
+func (m *fastPathBudget) reserve(part *int, bytes int) bool {
 	if bytes > m.limit-m.used {
 		return false
 	}
@@ -33,8 +34,8 @@ func (m *fastPathAccount) reserve(part *int, bytes int) bool {
 	return true
 }
 
-// release takes the bytes of a counter out of the account, and resets the counter.
-func (m *fastPathAccount) release(part *int) {
+// release takes the bytes of a counter out of the memory budget, and resets the counter.
+func (m *fastPathBudget) release(part *int) {
 	m.used -= *part
 	*part = 0
 }

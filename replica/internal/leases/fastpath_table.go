@@ -20,7 +20,7 @@ import (
 
 // fastPathTable has the fast-path runs of one leadership.
 type fastPathTable struct {
-	fastPathAccount
+	fastPathBudget
 	sessions map[string]*Session // shared with the SessionTable
 	byNumber map[uint64]*fastPath
 	isHeld   bool
@@ -31,7 +31,7 @@ type fastPathTable struct {
 }
 
 func newFastPathTable(sessions map[string]*Session, now time.Time) *fastPathTable {
-	return &fastPathTable{fastPathAccount: fastPathAccount{limit: fastPathMemory}, sessions: sessions, byNumber: map[uint64]*fastPath{}, now: now, zero: now}
+	return &fastPathTable{fastPathBudget: fastPathBudget{limit: fastPathMemory}, sessions: sessions, byNumber: map[uint64]*fastPath{}, now: now, zero: now}
 }
 
 func (t *fastPathTable) logTimeAt(now time.Time) int64 { return t.logTime + int64(now.Sub(t.zero)) }

@@ -349,7 +349,7 @@ type priorState struct {
 	losses    map[string]uint32 // number of losses of each of their tasks
 	followers map[string]bool   // whether each of these tasks is behind another one in its namespace
 	slots     uint32
-	percent   uint64 // usage of the account of memory
+	percent   uint64 // usage of the memory budget
 	failed    uint32 // failures of the task that the command completes
 	valid     bool   // the command completes the current attempt, based on the committed version
 	outdated  bool   // the command has read a namespace that has changed since

@@ -19,14 +19,15 @@ import (
 
 // Verbs of events about memory.
 const (
-	doMemory = "memory" // set the limit of the account to N bytes
-	doShrink = "shrink" // set the limit so that the account is at N percent, as a smaller node does
+	doMemory = "memory" // set the limit of the memory budget to N bytes
+	doShrink = "shrink" // set the limit so that the memory budget is at N percent, as a smaller node does
 	doMail   = "mail"   // submit N mails, whose IDs begin with ID
 	doModel  = "model"  // give the model a large value
 	doTrials = "trials" // apply Op to all copies of the model at once; the IDs begin with ID
 )
 
-// opReceipt does the same as opAppend, and submits two mails, so that it enlarges the account.
+// opReceipt does the same as opAppend, and submits two mails, so that it enlarges the memory
+// budget.
 const opReceipt = "receipt"
 
 func mailOf(id string) child { return child{id: id, work: work{op: opLook}, queue: mailQueue} }

@@ -134,7 +134,7 @@ func (d *planner) addLoop(id string) {
 }
 
 // addLoopInFullFarm lets an undisturbed loop run while the memory shrinks, often far below the
-// account.
+// memory budget.
 func (d *planner) addLoopInFullFarm() {
 	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doShrink })
 	if i < 0 {

@@ -10,10 +10,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// A work budget is measured like the account of memory.
+// A work budget is measured like the memory budget.
 const (
 	MaxWorkBudget  = 4 << 20
-	WorkBudgetPart = 64 // divides the limit of the account to give the work budget of smaller nodes
+	WorkBudgetPart = 64 // divides the limit of the memory budget to give the work budget of smaller nodes
 )
 
 // WorkBudget returns the bytes after which an entry stops a background operation.

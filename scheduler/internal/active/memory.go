@@ -11,7 +11,7 @@ import (
 // MemoryKey is the key of the record with the last SetMemory. The record exists while there is a limit.
 const MemoryKey = "M"
 
-// MemoryAccount has the limit, and the parts of the account that no other list counts.
+// MemoryAccount has the limit, and the parts of the memory budget that no other list counts.
 type MemoryAccount struct {
 	Limit  record.SetMemory
 	Tasks  uint64                // sum of Task.Counted

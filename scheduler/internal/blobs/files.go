@@ -221,8 +221,9 @@ func (f *FileStore) Admit(m *chunk.Manifest, limit uint64, of string, added *New
 	return f.chunks.manifestExists(m, of)
 }
 
-// From the level DefaultFiles on, the farm keeps the created files of a program or command although nobody has asked
-// for them. Such default files must not harm other work, so they have an account of their own:
+// From the level DefaultFiles on, the farm keeps the created files of a program or command although
+// nobody has asked for them. Such default files must not harm other work, so they have a budget of
+// their own:
 //
 //   - They fit only while they stay within half of the space for files. The state does not know the disks, so the
 //     leader states that half in Complete.DefaultSpace.
@@ -273,7 +274,7 @@ func (f *FileStore) HoldCreated(m *chunk.Manifest, byDefault bool) {
 	}
 }
 
-// unmarkDefault takes a value out of the account of default files, if it is there.
+// unmarkDefault takes a value out of the budget of default files, if it is there.
 func (f *FileStore) unmarkDefault(id chunk.Hash, size uint64) {
 	if f.DefaultBytes == 0 || f.rec.Get(defaultKey(id)) == nil {
 		return
@@ -283,7 +284,7 @@ func (f *FileStore) unmarkDefault(id chunk.Hash, size uint64) {
 	f.putNumber(DefaultBytesKey, f.DefaultBytes)
 }
 
-// CheckDefaults returns an error unless the account of default files agrees with their marks.
+// CheckDefaults returns an error unless the budget of default files agrees with their marks.
 func (f *FileStore) CheckDefaults() (err error) {
 	var bytes uint64
 	f.rec.Scan(defaultPrefix, defaultPrefix, func(key string, b []byte) bool {

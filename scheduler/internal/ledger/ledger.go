@@ -251,7 +251,8 @@ func (l *Ledger) NoteLack(author string) {
 	l.touch()
 }
 
-// The bytes that a ledger counts in the account of memory. Its entries count little, because they are on disk.
+// The bytes that a ledger counts in the memory budget. Its entries count little, because they are
+// on disk.
 const ledgerMemory, nameMemory, entryMemory = 700, 220, 32
 
 // touch follows each change of the ledger.

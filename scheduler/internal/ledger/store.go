@@ -36,7 +36,7 @@ const sweptAtOnce = 4096
 
 // Store has the ledgers of all namespaces.
 type Store struct {
-	// Memory is the bytes that the ledgers count in the account of memory.
+	// Memory is the bytes that the ledgers count in the memory budget.
 	Memory uint64
 
 	rec         Records

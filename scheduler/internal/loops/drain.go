@@ -399,7 +399,7 @@ func (d *WorkingCopyHomes) StoreBeforePausedMessage(x *Step, t *record.Task, lev
 	}
 }
 
-// overdraft is the multiple of its limit up to which the account of memory takes the messages of
+// overdraft is the multiple of its limit up to which the memory budget takes the messages of
 // working copies.
 const overdraft = 2
 

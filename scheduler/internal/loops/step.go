@@ -293,7 +293,7 @@ type Step struct {
 	Admitted      int            // live tasks in the phase admitted
 	InSuperstep   map[uint64]int // live tasks of a loop by their superstep
 	Held          map[int]*heap.Heap[HeldMessage]
-	Counted       uint64 // its bytes in the account of memory
+	Counted       uint64 // its bytes in the memory budget
 	fastPathShows bool   // in Worker.FastPathMembers
 	wakeIndex     heap.Position
 	dirty         bool

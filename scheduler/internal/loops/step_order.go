@@ -182,7 +182,7 @@ func (x *Step) CheckAllGates() {
 }
 
 // maxUrgentParts is the number of live parts up to which a step with buffered messages can add
-// parts to a full account of memory.
+// parts to a full memory budget.
 const maxUrgentParts = 64
 
 // NeedsPart reports whether only further parts can free the memory that a step's messages take.

@@ -30,7 +30,7 @@ const (
 	stepClasses
 )
 
-// Limits of closed steps, and the figures of open ones in the account of memory.
+// Limits of closed steps, and the figures of open ones in the memory budget.
 const (
 	maxClosedStepBytes = 256 << 20 // of each class
 	closedStepOverhead = 256       // bytes that each counts besides its records

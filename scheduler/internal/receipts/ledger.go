@@ -37,8 +37,8 @@ import (
 // The messages, timers and writes of a command count as its work. Outside its group they leave receipts
 // too, by which the command knows whether an effect has outlived the removal of its own namespaces.
 
-// passingPart divides the limit of the account of memory. Beyond that part, the ledgers displace the
-// receipts of single tasks, so that a service with IDs never fills the account.
+// passingPart divides the limit of the memory budget. Beyond that part, the ledgers displace the
+// receipts of single tasks, so that a service with IDs never fills the memory budget.
 const passingPart = 4
 
 // Book is the part of the state with the receipts of namespaces. It changes finished tasks and steps,

@@ -22,7 +22,8 @@ type keptTasks struct {
 	ByExpiry heap.Heap[*Kept]
 	Bytes    uint64
 
-	// The wanted tasks never expire, so no limit of this list can bound them. The account of memory does.
+	// The wanted tasks never expire, so no limit of this list can bound them. The memory budget
+	// does.
 	Wanted       Amount
 	WantedMemory uint64
 }

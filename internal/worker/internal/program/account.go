@@ -5,8 +5,8 @@ import (
 	"farm/internal/work/warning"
 )
 
-// resident is a process for methods in the agent's account of memory. The memory of a process for functions
-// belongs to its tasks, and does not count.
+// resident is a process for methods in the agent's memory budget. The memory of a process for
+// functions belongs to its tasks, and does not count.
 type resident struct {
 	executor *Executor
 	*process
