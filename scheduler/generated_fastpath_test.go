@@ -240,7 +240,7 @@ func (h *history) leadFastPath(v FastPathInfo) {
 		p := h.runSuperstep(v)
 		c.Round = p.round
 		if p.superstep == 0 {
-			c.Notes = append(c.Notes, FastPathNote{Round: p.round, IsPart: true, Outcome: encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x")})})
+			c.Notes = append(c.Notes, FastPathOutput{Round: p.round, IsPart: true, Outcome: encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x")})})
 		}
 		isLastRound := v.EndsWithRound || p.round >= v.Last || h.now >= v.Until
 		endsEarly := h.plan.has("early end of a sprint") && h.nth(i).roll("ends early", 12) == 0

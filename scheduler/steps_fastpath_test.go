@@ -52,10 +52,10 @@ func (s *storeIntervalScene) fastPath() record.FastPathInfo {
 }
 
 // progress returns the next command of the leader.
-func (s *storeIntervalScene) progress(round uint64, notes ...record.FastPathNote) *record.AdvanceFastPath {
+func (s *storeIntervalScene) progress(round uint64, outputs ...record.FastPathOutput) *record.AdvanceFastPath {
 	s.t.Helper()
 	v := s.fastPath()
-	return &record.AdvanceFastPath{Loop: "l", FastPath: v.Number, Serial: v.Told + 1, Round: round, Notes: notes}
+	return &record.AdvanceFastPath{Loop: "l", FastPath: v.Number, Serial: v.Told + 1, Round: round, Notes: outputs}
 }
 
 func (s *storeIntervalScene) endFastPath(round uint64, end record.FastPathEnd) {
@@ -83,9 +83,9 @@ func (s *storeIntervalScene) wantFastPathFrom(round uint64) {
 	}
 }
 
-func noteOf(round, position uint64, isPart bool, o *api.Outcome) record.FastPathNote {
+func callOutputOf(round, position uint64, isPart bool, o *api.Outcome) record.FastPathOutput {
 	b, _ := proto.Marshal(o)
-	return record.FastPathNote{Round: round, Position: position, IsPart: isPart, Outcome: b}
+	return record.FastPathOutput{Round: round, Position: position, IsPart: isPart, Outcome: b}
 }
 
 func (s *storeIntervalScene) wantOutput(token *record.Token, want string) {
@@ -433,7 +433,7 @@ func TestLossesOfAFastPath(t *testing.T) {
 			c.Serial++
 			s.do(c)
 		},
-		"miscounted the rounds": func(s *storeIntervalScene) { s.do(s.progress(9, record.FastPathNote{Round: 9, Position: 3})) },
+		"miscounted the rounds": func(s *storeIntervalScene) { s.do(s.progress(9, record.FastPathOutput{Round: 9, Position: 3})) },
 		"miscounted the rounds since": func(s *storeIntervalScene) {
 			c := s.progress(9)
 			c.End = &record.FastPathEnd{Superstep: record.MaxMessageDepth}
@@ -476,17 +476,17 @@ func TestRestoredFarmRepeatsTheRoundsOfAFastPath(t *testing.T) {
 	s.wantLosses(1, "was lost")
 }
 
-func TestNotesOfAFastPathReachTheLoopHistoryOnce(t *testing.T) {
+func TestCallOutputsOfAFastPathReachTheLoopHistoryOnce(t *testing.T) {
 	s := newFastPathScene(t)
 	loop := intervalLoop(9, false)
 	loop.Task.Options = &record.TaskOptions{Queue: "sim"}
 	s.do(loop)
 	s.runToEnd()
 	c := s.progress(4,
-		noteOf(2, 0, true, &api.Outcome{Value: []byte("2"), Stdout: []byte("a")}),
-		noteOf(2, 1, true, &api.Outcome{Value: []byte("7"), Notice: "slow"}),
-		noteOf(3, 0, true, &api.Outcome{Value: []byte("3")}),
-		noteOf(3, 0, false, &api.Outcome{Value: []byte("8"), Stdout: []byte("b")}))
+		callOutputOf(2, 0, true, &api.Outcome{Value: []byte("2"), Stdout: []byte("a")}),
+		callOutputOf(2, 1, true, &api.Outcome{Value: []byte("7"), Notice: "slow"}),
+		callOutputOf(3, 0, true, &api.Outcome{Value: []byte("3")}),
+		callOutputOf(3, 0, false, &api.Outcome{Value: []byte("8"), Stdout: []byte("b")}))
 	s.do(c)
 	s.refused(c, record.Duplicate, "")
 	s.wantOutput(nil, "2c0:a 3c0:b")
@@ -503,13 +503,13 @@ func TestNotesOfAFastPathReachTheLoopHistoryOnce(t *testing.T) {
 	}
 }
 
-func TestReportBringsOnlyTheNotesThatTheLeaderLacks(t *testing.T) {
+func TestReportBringsOnlyTheCallOutputsThatTheLeaderLacks(t *testing.T) {
 	for unheard, want := range map[string]string{"w": "9c0:note", "other": ""} {
 		s := newFastPath(t)
 		s.endFastPath(9, record.FastPathEnd{Superstep: 1, Unheard: []string{unheard}})
 		c := s.reportIn("c0")
-		c.Outcome = noteOf(9, 0, true, &api.Outcome{Value: []byte("9"), Stdout: []byte("told before")}).Outcome
-		c.Notes = [][]byte{noteOf(9, 0, false, &api.Outcome{Stdout: []byte("note")}).Outcome}
+		c.Outcome = callOutputOf(9, 0, true, &api.Outcome{Value: []byte("9"), Stdout: []byte("told before")}).Outcome
+		c.Notes = [][]byte{callOutputOf(9, 0, false, &api.Outcome{Stdout: []byte("note")}).Outcome}
 		if d := s.state.WorkingCopyOf(s.state.Head("c0")); d.Unheard != (want != "") || d.LastSuperstep != 1 {
 			t.Errorf("the draft is %+v", d)
 		}

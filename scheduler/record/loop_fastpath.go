@@ -93,15 +93,15 @@ type AdvanceFastPath struct {
 	Round          uint64 // the newest that has begun
 	DirectMessages uint64 // messages that were delivered since the last command
 	Slowest        int64  // duration of the longest round that has ended since then
-	Notes          []FastPathNote
+	Notes          []FastPathOutput
 
 	End  *FastPathEnd // nil unless Round is the last one of the fast-path run
 	Lost string       // the cause for which the store interval is lost, or empty
 }
 
-// FastPathNote is the outcome of a member's calls in one superstep, as far as the loop history
+// FastPathOutput is the outcome of a member's calls in one superstep, as far as the loop history
 // keeps it.
-type FastPathNote struct {
+type FastPathOutput struct {
 	Round, Position uint64
 	IsPart          bool
 	Outcome         []byte
@@ -136,7 +136,7 @@ func (c *AdvanceFastPath) AppendTo(b []byte) []byte {
 func readAdvanceFastPath(r *wire.Reader) *AdvanceFastPath {
 	c := &AdvanceFastPath{Loop: r.String(), FastPath: r.Uint(), Serial: r.Uint(), Round: r.Uint(), DirectMessages: r.Uint(), Slowest: r.Int(), Lost: r.String()}
 	for range r.Count() {
-		c.Notes = append(c.Notes, FastPathNote{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
+		c.Notes = append(c.Notes, FastPathOutput{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
 	}
 	if r.Bool() {
 		c.End = &FastPathEnd{Superstep: r.Uint(), Unheard: ReadStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}

@@ -25,7 +25,7 @@ import (
 //	fastpath_message.go    which messages can pass outside the log
 //	fastpath_flood.go      the limits on the direct messages of a superstep
 //	fastpath_files.go      the files of direct messages
-//	fastpath_note.go       output and values for the loop history
+//	fastpath_output.go     output and values for the loop history
 //	fastpath_report.go     the task that brings the last round back into the log
 
 // fastPaths is the part of a Tracker that runs the fast path.
@@ -53,7 +53,7 @@ type fastPath struct {
 	delivered uint64         // direct messages of the superstep
 	exit      superstep.Exit // the greatest one so far
 	ended     bool           // the leader has sent superstep.End
-	unheard   bool           // the leader lacks the notes of the last superstep
+	unheard   bool           // the leader lacks the call outputs of the last superstep
 
 	// These fields describe the direct messages that the superstep has sent to members on this
 	// worker.
@@ -93,7 +93,7 @@ type member struct {
 	begun          int                       // direct messages of the inbox that earlier calls have delivered
 	sent           []*api.Submit             // all subtasks
 	directMessages []superstep.DirectMessage // the same subtasks, as far as they are direct messages
-	notes          notes
+	callOutputs    callOutputs
 }
 
 // openingWait is the extra time for which a task that opens a fast-path run waits for a slot. The

@@ -164,7 +164,7 @@ func (m *member) record(a *Attempt, r Report) {
 	isPart := s.at.Superstep == 0
 	m.usage.Cpu += r.Usage.GetCpu()
 	m.usage.PeakMemory = max(m.usage.PeakMemory, r.Usage.GetPeakMemory())
-	m.notes.add(r.Outcome, isPart && m.position == 0 && r.Ending == api.Ending_SUCCESS)
+	m.callOutputs.add(r.Outcome, isPart && m.position == 0 && r.Ending == api.Ending_SUCCESS)
 	if !isPart {
 		m.begun += 1 + a.FurtherBegun
 		m.numbered += uint64(1 + a.FurtherBegun)

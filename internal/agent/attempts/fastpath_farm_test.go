@@ -196,9 +196,9 @@ func messageTo(namespace string, arguments ...[]byte) *api.Submit {
 	return &api.Submit{Id: "loop/x/1", Namespace: namespace, Work: &api.Work{IsMessage: true, Call: "get", Encoded: arguments}}
 }
 
-func outcomeIn(t *testing.T, note []byte) *api.Outcome {
+func outcomeIn(t *testing.T, output []byte) *api.Outcome {
 	o := &api.Outcome{}
-	if err := proto.Unmarshal(note, o); err != nil {
+	if err := proto.Unmarshal(output, o); err != nil {
 		t.Fatal(err)
 	}
 	return o

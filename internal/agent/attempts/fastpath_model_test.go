@@ -325,7 +325,7 @@ func (f *modelFarm) takeAnswers(batches map[*fastPathWorker]*superstep.Batch) (n
 			unheard[w] = batches[w]
 		}
 		exit, f.votes[w] = max(exit, a.Exit), a.Votes
-		for _, n := range a.Notes {
+		for _, n := range a.CallOutputs {
 			f.got.output[n.Position] += string(outcomeIn(f.t, n.Outcome).Stdout)
 		}
 		if a.Local > 0 {
@@ -374,8 +374,8 @@ func (f *modelFarm) endFastPath(unheard map[*fastPathWorker]*superstep.Batch) (t
 // accept takes the report of a task in the log.
 func (f *modelFarm) accept(position int, task string) *api.Complete {
 	c := f.homeWorkers[position].take(task)
-	for _, note := range c.Notes {
-		f.got.output[position] += string(outcomeIn(f.t, note).Stdout)
+	for _, output := range c.Notes {
+		f.got.output[position] += string(outcomeIn(f.t, output).Stdout)
 	}
 	if c.VotesToStop {
 		f.got.votes[[2]int{int(f.at.Round), position}] = true

@@ -130,8 +130,8 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 	t.leaveFastPath(m)
 	r.Usage = &api.Usage{Cpu: m.usage.Cpu, PeakMemory: m.usage.PeakMemory}
 	if m.fastPath.unheard {
-		m.notes.limit(maxReportedNoteBytes)
-		r.Notes = m.notes.all()
+		m.callOutputs.limit(maxReportedCallOutputBytes)
+		r.Notes = m.callOutputs.all()
 	}
 	if !m.failed {
 		r.Submits, r.VotesToStop = m.sent, m.voted

@@ -136,7 +136,7 @@ func (s *fastPath) forgetSuperstep() {
 	s.local, s.localBytes, s.lastLocal = 0, 0, superstep.DirectMessage{}
 	s.sent.reset()
 	for _, m := range s.members {
-		m.sent, m.directMessages, m.notes = emptied(m.sent), emptied(m.directMessages), notes{}
+		m.sent, m.directMessages, m.callOutputs = emptied(m.sent), emptied(m.directMessages), callOutputs{}
 	}
 }
 
@@ -165,20 +165,20 @@ func (t *Tracker) answerIfDone(s *fastPath) {
 	outgoing := a.DirectMessages
 	size := superstep.SizeOf(outgoing)
 	for _, m := range s.members {
-		for _, outcome := range m.notes.all() {
-			note := superstep.Note{Position: m.position, Outcome: outcome}
-			a.Notes, size = append(a.Notes, note), size+note.Size()
+		for _, outcome := range m.callOutputs.all() {
+			output := superstep.CallOutput{Position: m.position, Outcome: outcome}
+			a.CallOutputs, size = append(a.CallOutputs, output), size+output.Size()
 		}
 	}
 	switch {
-	case uint64(size) > s.room, max(len(outgoing), len(a.Notes)) > superstep.MaxDirectMessages:
+	case uint64(size) > s.room, max(len(outgoing), len(a.CallOutputs)) > superstep.MaxDirectMessages:
 		s.exitWith(superstep.FullSuperstep)
 	case t.Draining, t.shortageOf(t.workingCopies.open) != "":
 		s.exitWith(superstep.AfterRound)
 	}
 	a.Exit = s.exit
 	if a.Exit.EndsSuperstep() {
-		a.DirectMessages, a.Notes = nil, nil
+		a.DirectMessages, a.CallOutputs = nil, nil
 	}
 	t.answer(s, &a)
 	s.outgoing = emptied(outgoing)

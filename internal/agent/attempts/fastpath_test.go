@@ -493,7 +493,7 @@ func TestReportHasTheLastPart(t *testing.T) {
 		r.Files, r.Outcome.Value, r.Usage = files, value, &api.Usage{Cpu: 2, PeakMemory: 9}
 		r.Submits = []*api.Submit{messageTo("c0")}
 	})
-	if a.Exit != superstep.AfterRound || a.Local != 1 || len(outcomeIn(t, a.Notes[0].Outcome).Value) != maxNotedValue {
+	if a.Exit != superstep.AfterRound || a.Local != 1 || len(outcomeIn(t, a.CallOutputs[0].Outcome).Value) != maxNotedValue {
 		t.Errorf("the answer is %+v", a)
 	}
 	w.tell(w.batch(superstep.Run, 5, 1, directMessageTo(0, "f")))
@@ -522,21 +522,21 @@ func TestReportHasTheLastPart(t *testing.T) {
 }
 
 func TestSuperstepKeepsItsNewestOutput(t *testing.T) {
-	const size = maxNoteBytes/5 - 100
+	const size = maxCallOutputBytes/5 - 100
 	w := onFastPath(t)
 	w.runParts(nil)
 	b := w.batch(superstep.Run, 5, 1, slices.Repeat([]superstep.DirectMessage{directMessageTo(0, "f")}, 7)...)
-	b.Room = 2 * maxNoteBytes
+	b.Room = 2 * maxCallOutputBytes
 	w.tell(b)
 	for i := range 7 {
 		w.endCall(w.startCall(), func(r *Report) { r.Outcome.Stdout = make([]byte, size+i) })
 	}
-	notes := w.takeAnswer().Notes
-	if len(notes) != 6 || !bytes.Contains(outcomeIn(t, notes[0].Outcome).Stderr, []byte("missing")) {
-		t.Fatalf("the answer has %d notes, or does not show the gap", len(notes))
+	outputs := w.takeAnswer().CallOutputs
+	if len(outputs) != 6 || !bytes.Contains(outcomeIn(t, outputs[0].Outcome).Stderr, []byte("missing")) {
+		t.Fatalf("the answer has %d notes, or does not show the gap", len(outputs))
 	}
-	for i, note := range notes[1:] {
-		if o := outcomeIn(t, note.Outcome); len(o.Stdout) != size+2+i || o.StdoutCut {
+	for i, output := range outputs[1:] {
+		if o := outcomeIn(t, output.Outcome); len(o.Stdout) != size+2+i || o.StdoutCut {
 			t.Errorf("note %d has %d bytes, and cut is %t", i+1, len(o.Stdout), o.StdoutCut)
 		}
 	}
@@ -556,7 +556,7 @@ func TestAnswerKeepsToItsRoom(t *testing.T) {
 		}, superstep.FullSuperstep},
 	} {
 		a := onFastPath(t).runParts(c.edit)
-		carriesTooMuch := a.Exit.EndsSuperstep() && len(a.DirectMessages)+len(a.Notes) > 0
+		carriesTooMuch := a.Exit.EndsSuperstep() && len(a.DirectMessages)+len(a.CallOutputs) > 0
 		if a.Exit != c.want || carriesTooMuch {
 			t.Errorf("%s: the exit is %d, with %d letters", name, a.Exit, len(a.DirectMessages))
 		}

@@ -30,8 +30,8 @@ const (
 	// MaxSent is the greatest number of all messages in one superstep. The log has the same limit
 	// for a queue.
 	MaxSent = 1_000_000
-	// MaxDirectMessages is the greatest number of direct messages, or of notes, in one batch or
-	// answer.
+	// MaxDirectMessages is the greatest number of direct messages, or of call outputs, in one batch
+	// or answer.
 	MaxDirectMessages = 1 << 20
 )
 
@@ -78,11 +78,11 @@ type Batch struct {
 	Place
 	Order Order
 	// Unheard means with End that the leader has not used the worker's answer to this superstep.
-	// The worker must have begun the superstep, and its reporting tasks carry the notes.
+	// The worker must have begun the superstep, and its reporting tasks carry the call outputs.
 	Unheard bool
 
 	Members        []string        // those on this worker, by position; only in its first batch
-	Room           uint64          // greatest size of the direct messages and notes in the answer, see SizeOf
+	Room           uint64          // greatest size of the direct messages and call outputs in the answer, see SizeOf
 	DirectMessages []DirectMessage // from other workers
 }
 
@@ -120,7 +120,8 @@ const (
 	AfterRound
 	// FullSuperstep means that the answer would exceed Batch.Room, or that the direct messages
 	// which stay on the worker are too large. With this reason and all later ones, the fast-path
-	// run ends after the present superstep, and the answer has neither direct messages nor notes.
+	// run ends after the present superstep, and the answer has neither direct messages nor call
+	// outputs.
 	FullSuperstep
 	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
 	OtherSubtask
@@ -131,18 +132,18 @@ const (
 // EndsSuperstep reports whether no further superstep can run in the fast-path run.
 func (e Exit) EndsSuperstep() bool { return e >= FullSuperstep }
 
-// Note is the outcome of a member's calls in one superstep, as far as the history of the loop keeps
-// it.
-type Note struct {
+// CallOutput is the outcome of a member's calls in one superstep, as far as the history of the loop
+// keeps it.
+type CallOutput struct {
 	Position int
 	Outcome  []byte // encoded api.Outcome
 }
 
-// noteBytes is the size that a note has without its outcome.
-const noteBytes = 32
+// callOutputBytes is the size that a call output has without its outcome.
+const callOutputBytes = 32
 
-// Size returns the bytes that a note counts for Batch.Room.
-func (n Note) Size() int { return noteBytes + len(n.Outcome) }
+// Size returns the bytes that a call output counts for Batch.Room.
+func (n CallOutput) Size() int { return callOutputBytes + len(n.Outcome) }
 
 // Answer is the message of a worker to the leader after a superstep.
 type Answer struct {
@@ -155,7 +156,7 @@ type Answer struct {
 	Delivered      uint64 // direct messages that its members have got in this superstep
 	Local          uint64 // direct messages for the next superstep that stay on the worker
 	Votes          uint64 // its members that have voted in this round
-	Notes          []Note
+	CallOutputs    []CallOutput
 	DirectMessages []DirectMessage // for other workers, by the sender's position and then in the order of sending
 }
 
@@ -167,26 +168,26 @@ func (a *Answer) Encode() Encoding {
 	p = wire.AppendUint(p, a.Delivered)
 	p = wire.AppendUint(p, a.Local)
 	p = wire.AppendUint(p, a.Votes)
-	p = wire.AppendUint(p, uint64(len(a.Notes)))
-	for _, n := range a.Notes {
+	p = wire.AppendUint(p, uint64(len(a.CallOutputs)))
+	for _, n := range a.CallOutputs {
 		p = wire.AppendUint(p, uint64(n.Position))
 		p = wire.AppendBytes(p, n.Outcome)
 	}
 	return encodeDirectMessages(p, a.DirectMessages)
 }
 
-// DecodeAnswer is the opposite of Encode. The notes and direct messages share the memory of the
-// input.
+// DecodeAnswer is the opposite of Encode. The call outputs and direct messages share the memory of
+// the input.
 func DecodeAnswer(p []byte) (*Answer, error) {
 	r := wire.NewReader(p)
 	a := &Answer{Place: ReadPlace(r), Lost: r.String(), Exit: Exit(r.Byte())}
 	a.Delivered, a.Local, a.Votes = r.Uint(), r.Uint(), r.Uint()
-	notes := r.Count()
-	if notes > MaxDirectMessages {
+	outputs := r.Count()
+	if outputs > MaxDirectMessages {
 		return nil, frame.ErrInvalid
 	}
-	for range notes {
-		a.Notes = append(a.Notes, Note{Position: int(r.Uint()), Outcome: r.Bytes()})
+	for range outputs {
+		a.CallOutputs = append(a.CallOutputs, CallOutput{Position: int(r.Uint()), Outcome: r.Bytes()})
 	}
 	a.DirectMessages = ReadDirectMessages(r)
 	if a.Exit > Failure {

@@ -29,7 +29,7 @@ var directMessages = []DirectMessage{
 
 var (
 	batch  = &Batch{Place: Place{1, 2, 3}, Order: Repeat, Unheard: true, Members: []string{"a", "b"}, Room: 4, DirectMessages: directMessages}
-	answer = &Answer{Place: Place{1, 2, 3}, Lost: "no", Exit: Failure, Delivered: 4, Local: 5, Votes: 6, Notes: []Note{{7, []byte("x")}}, DirectMessages: directMessages}
+	answer = &Answer{Place: Place{1, 2, 3}, Lost: "no", Exit: Failure, Delivered: 4, Local: 5, Votes: 6, CallOutputs: []CallOutput{{7, []byte("x")}}, DirectMessages: directMessages}
 )
 
 func TestEncodingKeepsEveryField(t *testing.T) {
@@ -58,7 +58,7 @@ func TestDecodersRefuseInvalidInput(t *testing.T) {
 			t.Errorf("batch %d is accepted", i)
 		}
 	}
-	answers := [][]byte{append(join(answer.Encode()), 0), join((&Answer{Exit: Failure + 1}).Encode()), join((&Answer{Notes: make([]Note, MaxDirectMessages+1)}).Encode())}
+	answers := [][]byte{append(join(answer.Encode()), 0), join((&Answer{Exit: Failure + 1}).Encode()), join((&Answer{CallOutputs: make([]CallOutput, MaxDirectMessages+1)}).Encode())}
 	for n := range join(answer.Encode()) {
 		answers = append(answers, join(answer.Encode())[:n])
 	}

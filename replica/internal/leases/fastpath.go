@@ -48,7 +48,7 @@ type fastPathStage byte
 const (
 	awaitingWorkers   fastPathStage = iota // no superstep has begun, because a home worker has no session
 	inSuperstep                            // answers are missing
-	betweenSupersteps                      // the next superstep waits until the log has taken some notes
+	betweenSupersteps                      // the next superstep waits until the log has taken some call outputs
 	ending                                 // the end or the loss is on its way to the log
 	ended                                  // the log has it
 )
@@ -83,7 +83,7 @@ type homeWorker struct {
 	members     []string
 	hasBegun    bool
 	isAwaited   bool
-	unheard     *superstep.Batch // its last batch, until the leader has the notes of that superstep
+	unheard     *superstep.Batch // its last batch, until the leader has the call outputs of that superstep
 
 	votes, local   uint64                    // from its last answer
 	directMessages []superstep.DirectMessage // for its next batch
@@ -150,9 +150,9 @@ func (p *fastPath) takeAnswer(h *homeWorker, a *superstep.Answer, size int, now 
 	h.isAwaited, h.votes, h.local = false, a.Votes, a.Local
 	p.exit = max(p.exit, a.Exit)
 	p.news.directMessages += min(a.Delivered, maxSuperstepDirectMessages)
-	if !a.Exit.EndsSuperstep() { // otherwise the worker keeps its notes for the reporting tasks
+	if !a.Exit.EndsSuperstep() { // otherwise the worker keeps its call outputs for the reporting tasks
 		h.unheard = nil
-		p.keepNotes(a.Notes)
+		p.keepCallOutputs(a.CallOutputs)
 	}
 	for i := range a.DirectMessages {
 		to := p.homeWorkerOf[a.DirectMessages[i].To]
@@ -171,8 +171,8 @@ func (p *fastPath) refuseAnswer(now time.Time) {
 	p.end(now)
 }
 
-// isValid reports whether all direct messages, notes and votes in an answer come from the members
-// on its worker.
+// isValid reports whether all direct messages, call outputs and votes in an answer come from the
+// members on its worker.
 func (p *fastPath) isValid(h *homeWorker, a *superstep.Answer) bool {
 	isInGroup := func(position int) bool { return position >= 0 && position < len(p.homeWorkerOf) }
 	isOwn := func(position int) bool { return isInGroup(position) && p.homeWorkerOf[position] == h }
@@ -181,7 +181,7 @@ func (p *fastPath) isValid(h *homeWorker, a *superstep.Answer) bool {
 			return false
 		}
 	}
-	for _, n := range a.Notes {
+	for _, n := range a.CallOutputs {
 		if !isOwn(n.Position) || len(n.Outcome) > record.MaxOutcome {
 			return false
 		}

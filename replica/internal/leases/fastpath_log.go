@@ -10,27 +10,29 @@ import (
 )
 
 // A fast-path run has at most one command on its way, and repeats that command after an error. So
-// its notes reach the loop history once and in order, and before the end. If the log is slower than
-// the output of the calls, the next superstep waits.
+// its call outputs reach the loop history once and in order, and before the end. If the log is
+// slower than the output of the calls, the next superstep waits.
 
 const (
 	// tellEvery is the time after which the log learns the round, the output and the values of a
 	// fast-path run.
 	tellEvery = 500 * time.Millisecond
-	// commandNoteBytes is the size of the notes in one command, unless a single note is larger.
-	commandNoteBytes = 256 << 10
-	// backlogNoteBytes is the size of the waiting notes from which no superstep begins.
-	backlogNoteBytes = 4 * commandNoteBytes
+	// commandCallOutputBytes is the size of the call outputs in one command, unless a single output
+	// is larger.
+	commandCallOutputBytes = 256 << 10
+	// backlogCallOutputBytes is the size of the waiting call outputs from which no superstep
+	// begins.
+	backlogCallOutputBytes = 4 * commandCallOutputBytes
 )
 
 // fastPathNews has the facts about a fast-path run that the log lacks.
 type fastPathNews struct {
-	notes          []record.FastPathNote
-	noteBytes      int // a part of fastPathTable.used; includes the notes in command
-	directMessages uint64
-	slowest        time.Duration
-	end            *record.FastPathEnd
-	lost           string
+	callOutputs     []record.FastPathOutput
+	callOutputBytes int // a part of fastPathTable.used; includes the call outputs in command
+	directMessages  uint64
+	slowest         time.Duration
+	end             *record.FastPathEnd
+	lost            string
 
 	command    *record.AdvanceFastPath // the last one, until the log has it
 	isProposed bool
@@ -39,18 +41,21 @@ type fastPathNews struct {
 	toldAt     time.Time
 }
 
-func (n *fastPathNews) isBacklogged() bool { return n.noteBytes >= backlogNoteBytes }
+func (n *fastPathNews) isBacklogged() bool { return n.callOutputBytes >= backlogCallOutputBytes }
 
-func sizeOfNote(n record.FastPathNote) int { return superstep.Note{Outcome: n.Outcome}.Size() }
+func sizeOfCallOutput(n record.FastPathOutput) int {
+	return superstep.CallOutput{Outcome: n.Outcome}.Size()
+}
 
-// keepNotes keeps the notes of an answer for the log. The memory of that answer includes them.
-func (p *fastPath) keepNotes(notes []superstep.Note) {
+// keepCallOutputs keeps the call outputs of an answer for the log. The memory of that answer
+// includes them.
+func (p *fastPath) keepCallOutputs(outputs []superstep.CallOutput) {
 	n := &p.news
-	for _, note := range notes {
-		outcome := bytes.Clone(note.Outcome) // or it would keep the direct messages in memory
-		n.notes = append(n.notes, record.FastPathNote{Round: p.place.Round, Position: uint64(note.Position), IsPart: p.place.Superstep == 0, Outcome: outcome})
-		n.noteBytes += note.Size()
-		p.receivedBytes -= note.Size()
+	for _, output := range outputs {
+		outcome := bytes.Clone(output.Outcome) // or it would keep the direct messages in memory
+		n.callOutputs = append(n.callOutputs, record.FastPathOutput{Round: p.place.Round, Position: uint64(output.Position), IsPart: p.place.Superstep == 0, Outcome: outcome})
+		n.callOutputBytes += output.Size()
+		p.receivedBytes -= output.Size()
 	}
 }
 
@@ -61,8 +66,8 @@ func (p *fastPath) nextCommand(now time.Time) *record.AdvanceFastPath {
 		return nil
 	}
 	if n.command == nil {
-		hasNews := p.place.Round > n.round || len(n.notes) > 0 || n.directMessages > 0
-		isUrgent := p.stage == ending || n.noteBytes >= commandNoteBytes
+		hasNews := p.place.Round > n.round || len(n.callOutputs) > 0 || n.directMessages > 0
+		isUrgent := p.stage == ending || n.callOutputBytes >= commandCallOutputBytes
 		if isDue := hasNews && now.Sub(n.toldAt) >= tellEvery; !isDue && !isUrgent {
 			return nil
 		}
@@ -72,22 +77,22 @@ func (p *fastPath) nextCommand(now time.Time) *record.AdvanceFastPath {
 	return n.command
 }
 
-// takeNews moves the news into a command. The end and the loss wait for the last notes.
+// takeNews moves the news into a command. The end and the loss wait for the last call outputs.
 func (p *fastPath) takeNews(now time.Time) *record.AdvanceFastPath {
 	n := &p.news
 	n.serial, n.round, n.toldAt = n.serial+1, p.place.Round, now
 	c := &record.AdvanceFastPath{Loop: p.Loop, FastPath: p.Number, Serial: n.serial, Round: n.round, DirectMessages: n.directMessages, Slowest: int64(n.slowest)}
 	n.directMessages, n.slowest = 0, 0
 	count := 0
-	for size := 0; count < len(n.notes); count++ {
-		size += sizeOfNote(n.notes[count])
-		if size > commandNoteBytes && count > 0 {
+	for size := 0; count < len(n.callOutputs); count++ {
+		size += sizeOfCallOutput(n.callOutputs[count])
+		if size > commandCallOutputBytes && count > 0 {
 			break
 		}
 	}
-	c.Notes = slices.Clone(n.notes[:count])
-	n.notes = slices.Delete(n.notes, 0, count)
-	if len(n.notes) == 0 {
+	c.Notes = slices.Clone(n.callOutputs[:count])
+	n.callOutputs = slices.Delete(n.callOutputs, 0, count)
+	if len(n.callOutputs) == 0 {
 		c.End, c.Lost = n.end, n.lost
 	}
 	return c
@@ -104,9 +109,9 @@ func (t *fastPathTable) commandReviewed(c *record.AdvanceFastPath, err error) {
 		return
 	}
 	p.news.command = nil
-	for _, note := range c.Notes {
-		p.news.noteBytes -= sizeOfNote(note)
-		t.used -= sizeOfNote(note)
+	for _, output := range c.Notes {
+		p.news.callOutputBytes -= sizeOfCallOutput(output)
+		t.used -= sizeOfCallOutput(output)
 	}
 	if c.End != nil || c.Lost != "" {
 		p.stage = ended

@@ -4,9 +4,9 @@ import "farm/internal/work/superstep"
 
 // The leader counts the memory of all fast-path runs together: the pieces of answers that are
 // arriving, the decoded answers, their direct messages until the next superstep is answered, one
-// encoding of each batch, and the notes that wait for the log. What does not fit ends its fast-path
-// run, and loses nothing. An answer names its size in its first piece, so the leader can skip it
-// without storing it.
+// encoding of each batch, and the call outputs that wait for the log. What does not fit ends its
+// fast-path run, and loses nothing. An answer names its size in its first piece, so the leader can
+// skip it without storing it.
 
 const (
 	// fastPathMemory is the bound for all fast-path runs.
@@ -40,10 +40,11 @@ func (m *fastPathBudget) release(part *int) {
 	*part = 0
 }
 
-// memoryOf returns the bytes that an answer needs after decoding. They include copies of its notes.
+// memoryOf returns the bytes that an answer needs after decoding. They include copies of its call
+// outputs.
 func memoryOf(a *superstep.Answer, encodedBytes int) int {
 	size := max(encodedBytes, superstep.SizeOf(a.DirectMessages)) + routedDirectMessageBytes*len(a.DirectMessages)
-	for _, n := range a.Notes {
+	for _, n := range a.CallOutputs {
 		size += n.Size()
 	}
 	return size

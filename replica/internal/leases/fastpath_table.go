@@ -95,7 +95,7 @@ func (t *fastPathTable) find(number uint64) *fastPath {
 func (t *fastPathTable) forget(p *fastPath) {
 	t.release(&p.sentBytes)
 	t.release(&p.receivedBytes)
-	t.release(&p.news.noteBytes)
+	t.release(&p.news.callOutputBytes)
 	delete(t.byNumber, p.Number)
 }
 

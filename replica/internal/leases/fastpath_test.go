@@ -151,9 +151,9 @@ func TestLongRoundOfAStoppedLoopReturnsToTheLog(t *testing.T) {
 	s.wantEnd("2.3", "")
 }
 
-func noteWith(text string) superstep.Note {
+func callOutputWith(text string) superstep.CallOutput {
 	outcome, _ := proto.Marshal(&api.Outcome{Stdout: []byte(text)})
-	return superstep.Note{Outcome: outcome}
+	return superstep.CallOutput{Outcome: outcome}
 }
 
 // output returns the first letter of each entry in the loop history.
@@ -182,7 +182,7 @@ func TestLongSuperstepReturnsToTheLog(t *testing.T) {
 			t.Fatal("it ends early")
 		}
 		s.wait(1)
-		s.answer(1, superstep.Answer{DirectMessages: directMessages("10c"), Notes: []superstep.Note{{Position: 1, Outcome: noteWith("late").Outcome}}})
+		s.answer(1, superstep.Answer{DirectMessages: directMessages("10c"), CallOutputs: []superstep.CallOutput{{Position: 1, Outcome: callOutputWith("late").Outcome}}})
 		s.wantSent("| run 2.1 01a | run 2.1 02b")
 		if end := s.wantEnd("2.1", "1"); end.Elapsed != int64(2*limit-1) || s.output() != "" {
 			t.Errorf("the end is %+v, and the output %q", end, s.output())
@@ -247,8 +247,8 @@ func TestDoubtfulAnswerLosesTheStoreInterval(t *testing.T) {
 		"no sender":       {[]superstep.Answer{{DirectMessages: []superstep.DirectMessage{{From: -1, To: 1}}}}, invalid},
 		"no receiver":     {[]superstep.Answer{{DirectMessages: directMessages("03a")}}, invalid},
 		"own receiver":    {[]superstep.Answer{{DirectMessages: directMessages("00a")}}, invalid},
-		"foreign note":    {[]superstep.Answer{{Notes: []superstep.Note{{Position: 1}}}}, invalid},
-		"oversized note":  {[]superstep.Answer{{Notes: []superstep.Note{{Outcome: make([]byte, record.MaxOutcome+1)}}}}, invalid},
+		"foreign note":    {[]superstep.Answer{{CallOutputs: []superstep.CallOutput{{Position: 1}}}}, invalid},
+		"oversized note":  {[]superstep.Answer{{CallOutputs: []superstep.CallOutput{{Outcome: make([]byte, record.MaxOutcome+1)}}}}, invalid},
 		"too many voters": {[]superstep.Answer{{Votes: 2}}, invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -379,10 +379,10 @@ func TestHandOverWaitsUntilTheLogHasTheEnd(t *testing.T) {
 func TestCommandIsRepeatedAfterAnError(t *testing.T) {
 	for _, isApplied := range []bool{false, true} {
 		s := newFastPathScene(t)
-		s.answerAll(superstep.Answer{Notes: []superstep.Note{noteWith("a")}})
+		s.answerAll(superstep.Answer{CallOutputs: []superstep.CallOutput{callOutputWith("a")}})
 		s.wait(tellEvery)
 		c := s.commands[0]
-		s.answerAll(superstep.Answer{Notes: []superstep.Note{noteWith("b")}, Exit: superstep.AfterRound})
+		s.answerAll(superstep.Answer{CallOutputs: []superstep.CallOutput{callOutputWith("b")}, Exit: superstep.AfterRound})
 		if len(s.commands) != 1 {
 			t.Fatalf("%d commands are on their way", len(s.commands))
 		}
@@ -401,11 +401,11 @@ func TestCommandIsRepeatedAfterAnError(t *testing.T) {
 
 func TestSuperstepsWaitForTheLogToTakeTheirOutput(t *testing.T) {
 	s := newFastPathScene(t)
-	var notes []superstep.Note
+	var outputs []superstep.CallOutput
 	for _, letter := range "abcdef" {
-		notes = append(notes, noteWith(strings.Repeat(string(letter), 200<<10)))
+		outputs = append(outputs, callOutputWith(strings.Repeat(string(letter), 200<<10)))
 	}
-	s.answerAll(superstep.Answer{Notes: notes})
+	s.answerAll(superstep.Answer{CallOutputs: outputs})
 	s.review()
 	s.wantSent("| |")
 	if c := s.commands[0].(*record.AdvanceFastPath); len(s.commands) != 1 || len(c.Notes) != 1 {
@@ -413,7 +413,7 @@ func TestSuperstepsWaitForTheLogToTakeTheirOutput(t *testing.T) {
 	}
 	s.commit()
 	s.wantSent("run 3.0 | run 3.0 | run 3.0")
-	s.answerAll(superstep.Answer{Notes: slices.Clone(notes[:2]), Exit: superstep.AfterRound})
+	s.answerAll(superstep.Answer{CallOutputs: slices.Clone(outputs[:2]), Exit: superstep.AfterRound})
 	s.wantEnd("3.0", "")
 	if got := s.output(); got != "abcdefab" {
 		t.Errorf("the output is %q", got)

@@ -218,7 +218,7 @@ func (d *WorkingCopyHomes) BeginFastPath(x *Step, tokens *access.TokenList, now 
 
 // fits reports whether the numbers of a command are possible in the fast-path run of a loop.
 func fits(c *record.AdvanceFastPath, x *Step) bool {
-	isMisplaced := func(n record.FastPathNote) bool {
+	isMisplaced := func(n record.FastPathOutput) bool {
 		return n.Round < x.StoreInterval.FastPath.First || n.Round > c.Round || n.Position >= uint64(len(x.Group))
 	}
 	if c.End != nil && (c.End.Superstep >= record.MaxMessageDepth || c.End.Elapsed < 0) {
@@ -263,7 +263,7 @@ func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Mom
 	l.Counts.FastPathRounds += c.Round - x.Round
 	l.Counts.FastPathMessages += c.DirectMessages
 	x.Round = c.Round
-	l.loopHistoryNotes(x, c.Notes, at.Level)
+	l.loopHistoryCallOutputs(x, c.Notes, at.Level)
 	l.Changed(x, at.Now)
 }
 
@@ -296,14 +296,14 @@ func (x *Step) scopeOfCall(position uint64, isPart bool) record.Scope {
 	return record.ScopeOf(x.By, record.Run, x.Group[position], x.CallOptions(isPart))
 }
 
-// loopHistoryNotes is like LoopHistoryReport for the calls of a fast-path run.
-func (l *Store) loopHistoryNotes(x *Step, notes []record.FastPathNote, level uint64) {
-	if len(notes) == 0 {
+// loopHistoryCallOutputs is like LoopHistoryReport for the calls of a fast-path run.
+func (l *Store) loopHistoryCallOutputs(x *Step, outputs []record.FastPathOutput, level uint64) {
+	if len(outputs) == 0 {
 		return
 	}
 	j := l.LoopHistories.Of(x, level)
 	valueScope := string(x.scopeOfCall(0, true).AppendKey(nil))
-	for _, n := range notes {
+	for _, n := range outputs {
 		o := record.ReadOutcome(n.Outcome)
 		if o.HasText() {
 			from := record.LoopHistoryEntry{Round: n.Round, Scope: x.scopeOfCall(n.Position, n.IsPart)}
@@ -317,15 +317,15 @@ func (l *Store) loopHistoryNotes(x *Step, notes []record.FastPathNote, level uin
 	j.Save()
 }
 
-// unheardNotes returns the notes in the report of a fast-path run, unless the leader has told them
-// already.
-func (x *Step) unheardNotes(t *record.Task, c *record.Complete) (notes []record.FastPathNote) {
+// unheardCallOutputs returns the call outputs in the report of a fast-path run, unless the leader
+// has told them already.
+func (x *Step) unheardCallOutputs(t *record.Task, c *record.Complete) (outputs []record.FastPathOutput) {
 	p := &x.StoreInterval.FastPath
 	if !slices.Contains(p.Unheard, t.Worker) {
 		return nil
 	}
 	for _, outcome := range c.Notes {
-		notes = append(notes, record.FastPathNote{Round: x.Round, Position: t.Link().Sender, IsPart: p.Superstep == 0, Outcome: outcome})
+		outputs = append(outputs, record.FastPathOutput{Round: x.Round, Position: t.Link().Sender, IsPart: p.Superstep == 0, Outcome: outcome})
 	}
-	return notes
+	return outputs
 }

@@ -185,7 +185,7 @@ func (l *Store) LoopHistoryReport(t *record.Task, c *record.Complete, at record.
 	}
 	o := record.ReadOutcome(c.Outcome)
 	if x.ReportsFastPath(t) { // the texts of the round come in notes
-		l.loopHistoryNotes(x, x.unheardNotes(t, c), at.Level)
+		l.loopHistoryCallOutputs(x, x.unheardCallOutputs(t, c), at.Level)
 		o = record.OutcomeParts{Value: o.Value, FileNames: o.FileNames}
 	}
 	isSuccessfulPart := c.Status == record.Success && t.IsPart()

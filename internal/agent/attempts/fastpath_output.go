@@ -1,0 +1,72 @@
+package attempts
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"farm/internal/api"
+)
+
+// The history of a loop wants the output of each call exactly once. So each call with text has a
+// call output. Usually the answer of the superstep brings it. If the leader has ended the fast-path
+// run without that answer, the reporting task does.
+
+const (
+	// maxCallOutputBytes limits the call outputs of one member in one superstep. A loop history
+	// keeps no more output than that.
+	maxCallOutputBytes = 2 << 20
+	// maxReportedCallOutputBytes limits the call outputs in a report, which must fit into an entry
+	// of the log.
+	maxReportedCallOutputBytes = 512 << 10
+	// maxNotedValue is one byte more than a loop history keeps of a value, so the history sees that
+	// it must cut.
+	maxNotedValue = 101
+)
+
+// callOutputs has the encoded outcomes of the calls of one member in one superstep.
+type callOutputs struct {
+	list  [][]byte
+	bytes int
+	isCut bool // older ones are missing
+}
+
+func hasText(o *api.Outcome) bool {
+	return len(o.GetStdout())+len(o.GetStderr())+len(o.GetNotice())+len(o.GetDiscarded()) > 0
+}
+
+// add adds the outcome of a call, which can be nil, if the loop history wants a part of it.
+func (n *callOutputs) add(o *api.Outcome, withValue bool) {
+	withValue = withValue && len(o.GetValue())+len(o.GetValueShown()) > 0
+	if !withValue && !hasText(o) {
+		return
+	}
+	output := &api.Outcome{Stdout: o.Stdout, StdoutCut: o.StdoutCut, Stderr: o.Stderr, StderrCut: o.StderrCut, Notice: o.Notice, Discarded: o.Discarded}
+	if withValue {
+		output.Value, output.ValueShown = o.Value[:min(len(o.Value), maxNotedValue)], o.ValueShown[:min(len(o.ValueShown), maxNotedValue)]
+	}
+	encoded := encodeCallOutput(output)
+	n.list, n.bytes = append(n.list, encoded), n.bytes+len(encoded)
+	n.limit(maxCallOutputBytes)
+}
+
+// limit drops the oldest call outputs beyond a size, but never the newest.
+func (n *callOutputs) limit(bytes int) {
+	for n.bytes > bytes && len(n.list) > 1 {
+		n.bytes -= len(n.list[0])
+		n.list[0] = nil
+		n.list, n.isCut = n.list[1:], true
+	}
+}
+
+// all returns the call outputs. If some are missing, the first one says so.
+func (n *callOutputs) all() [][]byte {
+	if !n.isCut {
+		return n.list
+	}
+	gap := &api.Outcome{Stderr: []byte("farm: the output of earlier messages in this round is missing\n")}
+	return append([][]byte{encodeCallOutput(gap)}, n.list...)
+}
+
+func encodeCallOutput(o *api.Outcome) []byte {
+	encoded, _ := proto.Marshal(o) // its strings come from reports, so they are valid
+	return encoded
+}
