@@ -183,7 +183,7 @@ var promises = []promise{
 		{"partial-total", "a stage over all inputs runs after a job that has failed", simulation{pipelines, "stage"}, []edit{
 			{"scheduler/pipeline_wait.go", "case !earlier.hasSucceeded():", "case earlier.Cancelled:"},
 		}},
-		{"damaged-chunk", "a damaged file is read without a check", test{"internal/chunk/chunkdir", "TestSealedFilesAreChecked"}, []edit{
+		{"damaged-chunk", "a damaged file is read without a check", test{"internal/chunk/chunkdir", "TestFilesWithChecksumsAreChecked"}, []edit{
 			{"internal/chunk/chunkdir/chunkdir.go", "if !c.Intact() {", "if false {"},
 		}},
 	}},

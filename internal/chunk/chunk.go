@@ -49,7 +49,7 @@ type Chunk struct {
 	Hash  Hash
 	Bytes []byte
 
-	Seal Seal // zero if the chunk has none
+	Checksum Checksum // zero if the chunk has none
 
 	// On a leader, a chunk can have a staged file in the folder of chunks instead of Bytes.
 	Staged      string // name of the file

@@ -131,9 +131,9 @@ func createFile(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 }
 
-// fill gives a new file its content, seal and owner.
+// fill gives a new file its content, checksum and owner.
 func (d *Dir) fill(f *os.File, c chunk.Chunk) error {
-	writeSeal(f, c.Seal)
+	writeChecksum(f, c.Checksum)
 	for piece := range slices.Chunk(c.Bytes, writeBytes) {
 		if _, err := f.Write(piece); err != nil {
 			return err
@@ -190,8 +190,8 @@ func (d *Dir) Read(h chunk.Hash) ([]byte, error) {
 	return c.Bytes, nil
 }
 
-// ReadSealed is like Read, but does not hash a file whose seal is right.
-func (d *Dir) ReadSealed(h chunk.Hash) ([]byte, error) {
+// ReadWithChecksum is like Read, but does not hash a file whose checksum is right.
+func (d *Dir) ReadWithChecksum(h chunk.Hash) ([]byte, error) {
 	c, err := readIntact(d.Path(h), h)
 	return c.Bytes, err
 }
@@ -208,8 +208,8 @@ func readIntact(path string, h chunk.Hash) (chunk.Chunk, error) {
 	return c, nil
 }
 
-// readFile returns the bytes of a file, but no more than a chunk can have and one byte. It adds the seal, unless the file
-// is marked as damaged.
+// readFile returns the bytes of a file, but no more than a chunk can have and one byte. It adds the
+// checksum, unless the file is marked as damaged.
 func readFile(path string) (c chunk.Chunk, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -225,7 +225,7 @@ func readFile(path string) (c chunk.Chunk, err error) {
 		return c, fmt.Errorf("%s: %w", path, err)
 	}
 	if info.Mode().Perm() != damagedMode {
-		c.Seal = readSeal(f)
+		c.Checksum = readChecksum(f)
 	}
 	return c, nil
 }

@@ -158,7 +158,7 @@ func TestWriteTakesAStagedFile(t *testing.T) {
 	}
 }
 
-func TestSealedFilesAreChecked(t *testing.T) {
+func TestFilesWithChecksumsAreChecked(t *testing.T) {
 	d := In(t.TempDir())
 	p := chunk.New(bytes.Repeat([]byte("a"), chunk.MinBytes))
 	staged := stage(t, d, p)
@@ -167,7 +167,7 @@ func TestSealedFilesAreChecked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.ReadSealed(p.Hash); !errors.Is(err, ErrDamaged) {
+	if _, err := d.ReadWithChecksum(p.Hash); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a stored file: %v", err)
 	}
 	if _, err := d.ReadStaged(staged); !errors.Is(err, ErrDamaged) {

@@ -76,7 +76,8 @@ func (d *Dir) PeekStaged(c chunk.Chunk, buffer []byte) error {
 	return err
 }
 
-// ReadStaged returns a chunk from FindStaged with its bytes instead of its file. It checks them like ReadSealed.
+// ReadStaged returns a chunk from FindStaged with its bytes instead of its file. It checks them
+// like ReadWithChecksum.
 func (d *Dir) ReadStaged(c chunk.Chunk) (chunk.Chunk, error) {
 	return readIntact(filepath.Join(d.path, c.Staged), c.Hash)
 }

@@ -231,7 +231,7 @@ func deliver(found *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have 
 		var c chunk.Chunk
 		if dir != nil && bytes.HasPrefix(inFiles, h[:]) {
 			inFiles = inFiles[len(h):]
-			if c.Bytes, err = dir.ReadSealed(h); err != nil {
+			if c.Bytes, err = dir.ReadWithChecksum(h); err != nil {
 				return done, errUnreadable
 			}
 			c.Hash = h

@@ -7,8 +7,8 @@
 //  2. A node removes a file only if the state lacks the chunk, and if no upload that has counted this copy can still
 //     commit (sweep.go).
 //  3. A change of the voters leaves each chunk on a majority of the new voters (members.go).
-//  4. A node checks the seal or the hash of each file that it reads. It fetches the chunks that it lacks or finds damaged
-//     from the other nodes (inventory.go, fetch.go).
+//  4. A node checks the checksum or the hash of each file that it reads. It fetches the chunks that
+//     it lacks or finds damaged from the other nodes (inventory.go, fetch.go).
 //  5. A hash in the state is no proof of a file. The leader looks at its disk before it tells a sender that the farm has a
 //     chunk, so sending the same bytes again repairs a loss (lost.go).
 //

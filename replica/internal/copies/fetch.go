@@ -48,7 +48,7 @@ func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
 // readOwn returns a chunk from the file of this node. If that fails, it records the chunk for the inventory and returns nil.
 // The error is errs.ErrUnreachable if the node is short of file descriptors or memory, because the file can then be intact.
 func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
-	b, err := k.readFile(h, k.dir.ReadSealed)
+	b, err := k.readFile(h, k.dir.ReadWithChecksum)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) {
 		return nil, fmt.Errorf("%w, or cannot read it now: %w", errs.ErrUnreachable, err)
 	}

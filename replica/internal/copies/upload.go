@@ -231,7 +231,7 @@ func (k *Keeper) bytesOf(u *upload) (parts [][]byte, err error) {
 	for _, c := range u.chunks {
 		if c.Staged != "" {
 			<-u.written
-			if c.Bytes, err = k.dir.ReadSealed(c.Hash); err != nil {
+			if c.Bytes, err = k.dir.ReadWithChecksum(c.Hash); err != nil {
 				return nil, err
 			}
 		}
