@@ -95,7 +95,7 @@ func (s *State) permits(t *record.Token, c record.Command) record.Result {
 	if call, ok := c.(*record.Submit); ok && t.Role == record.RoleCall {
 		return s.permitsCall(t, call)
 	}
-	row := rowOf(c)
+	row := commandSpecOf(c)
 	right := row.rightFor(c)
 	if right == 0 {
 		return record.Refuse(record.Denied, "only nodes can request this command")

@@ -181,14 +181,14 @@ func (s *State) staysConfined(parent *record.Task, c *record.Submit) record.Resu
 // CanLend reports whether a command can start work that has another token than its client call.
 func CanLend(c record.Command) bool {
 	as, hasToken := c.(*record.As)
-	return hasToken && rowOf(as.Command).canLend()
+	return hasToken && commandSpecOf(as.Command).canLend()
 }
 
 // LendingAllowed is the check that a leader makes before the log while the farm is below the level NotedOutsiders. It
 // refuses to start the programs and commands of another token that may do without the sandbox. farm permits that only to
 // administrators.
 func (s *State) LendingAllowed(actor string, c record.Command) record.Result {
-	work := rowOf(c).workStarted(s, c)
+	work := commandSpecOf(c).workStarted(s, c)
 	owner, o := work.owner, work.options
 	own := actor == "" || owner == "" || owner == actor
 	if s.Level >= since.NotedOutsiders || own || o.WorkKind().Right != kinds.ByAllowance {

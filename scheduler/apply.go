@@ -138,7 +138,7 @@ func (s *State) Step(c record.Command) record.Result {
 	if as, ok := c.(*record.As); ok {
 		return s.stepAs(as)
 	}
-	row := rowOf(c)
+	row := commandSpecOf(c)
 	if r := s.pauseForCommand(row, c); r.Code != record.OK {
 		return r
 	}

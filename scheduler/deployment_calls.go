@@ -287,4 +287,4 @@ func (s *State) cancelMoreCalls() {
 }
 
 // StillCancels reports whether later log entries will cancel more tasks because of a command that the state has applied.
-func (s *State) StillCancels(c record.Command) bool { return rowOf(c).stillCancels(s, c) }
+func (s *State) StillCancels(c record.Command) bool { return commandSpecOf(c).stillCancels(s, c) }

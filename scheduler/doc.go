@@ -85,8 +85,8 @@
 //
 //	func (l *Store) LoseStoreInterval(x *Step, cause string, now int64)
 //
-// State has the rules that join several parts, the functions in the columns of rows, and the queries.
-// TestStateGainsNoMethods fails if their number rises.
+// State has the rules that join several parts, the functions in the columns of command specs, and
+// the queries. TestStateGainsNoMethods fails if their number rises.
 //
 // # Files
 //
@@ -113,8 +113,9 @@
 //
 // Two tables replace lists that an author could forget, and a test fails for an empty column in either:
 //
-//   - Each command has a row with its right, its need of space, the files that it will hold and its
-//     audit event. rules.go has the columns, and the files SUBJECT_rules.go have the rows.
+//   - Each command has a command spec with its right, its need of space, the files that it will
+//     hold and its audit event. rules.go has the columns, and the files SUBJECT_rules.go have the
+//     command specs.
 //   - access_handover.go lists the work that keeps a token, code or files after its command, and says which
 //     kinds each check of that work gets.
 //

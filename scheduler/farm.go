@@ -234,7 +234,7 @@ func (s *State) loadFull() error {
 }
 
 // roomForCommand refuses a command that adds tasks or data while the farm takes no new work.
-func (s *State) roomForCommand(row row, c record.Command) record.Result {
+func (s *State) roomForCommand(row commandSpec, c record.Command) record.Result {
 	if s.full == "" || !row.addsData(s, c) {
 		return record.Result{Code: record.OK}
 	}
@@ -342,7 +342,7 @@ func pauseRefuses[C record.Command](*State, C) pauseRule { return refusedInPause
 func pauseRemoves[C record.Command](*State, C) pauseRule { return removesInPause }
 
 // pauseForCommand refuses a command that a paused farm does not accept.
-func (s *State) pauseForCommand(row row, c record.Command) record.Result {
+func (s *State) pauseForCommand(row commandSpec, c record.Command) record.Result {
 	if !s.pause.on {
 		return record.Result{Code: record.OK}
 	}

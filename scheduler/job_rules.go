@@ -5,7 +5,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has the rows of the commands about jobs. rules.go explains the columns.
+// This file has the command specs of the commands about jobs. rules.go explains the columns.
 
 var openJobRules = rules[*record.OpenJob]{
 	right:     mayRun[*record.OpenJob],

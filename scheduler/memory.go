@@ -79,7 +79,7 @@ func (s *State) memoryForOrdered(t *record.Task, c *record.Complete, children []
 }
 
 // memoryForCommand refuses a command that adds to a backlog while the memory is full.
-func (s *State) memoryForCommand(row row, c record.Command) record.Result {
+func (s *State) memoryForCommand(row commandSpec, c record.Command) record.Result {
 	if !s.memoryIsFull() || !row.waitsForMemory(s, c) {
 		return record.Result{Code: record.OK}
 	}

@@ -2,14 +2,15 @@ package scheduler
 
 import "farm/scheduler/record"
 
-// Each command has one row, which answers all questions that the shared parts of Step ask about it:
-// who may request it, whether it needs space, and what follows its success. A row stands in the file
-// SUBJECT_rules.go, and rowOf finds it.
+// Each command has one command spec, which answers all questions that the shared parts of Step ask
+// about it: who may request it, whether it needs space, and what follows its success. A spec stands
+// in the file SUBJECT_rules.go, and commandSpecOf finds it.
 //
-// Commands with the same answers share a row. No column has a default, so the author of a command
-// decides each question. TestEachCommandHasARow fails for a command without a row, and for an empty column.
+// Commands with the same answers share a command spec. No column has a default, so the author of a
+// command decides each question. TestEachCommandHasASpec fails for a command without a spec, and
+// for an empty column.
 
-// rules is the row for commands of the type C.
+// rules is the command spec for commands of the type C.
 type rules[C record.Command] struct {
 	// right returns the rights of which a token needs one, or 0 if no token may request the command.
 	right func(C) record.Right
@@ -55,8 +56,9 @@ type startedWork struct {
 	exempt  bool                // the client needs no allowance for it, as for the call of a deployed method
 }
 
-// row is a rules value of any type. Its methods take only the commands of that row.
-type row interface {
+// commandSpec is a rules value of any type. Its methods take only the commands of that command
+// spec.
+type commandSpec interface {
 	rightFor(record.Command) record.Right
 	coversCommand(*State, *record.Token, record.Command) record.Result
 	workStarted(*State, record.Command) startedWork
@@ -70,11 +72,11 @@ type row interface {
 	duringPause(*State, record.Command) pauseRule
 }
 
-// rowOf returns the row of a command. No token may request a type of another package, and Step
-// does not apply it.
+// commandSpecOf returns the command spec of a command. No token may request a type of another
+// package, and Step does not apply it.
 //
 //nolint:gocyclo,funlen // the switch is a table
-func rowOf(c record.Command) row {
+func commandSpecOf(c record.Command) commandSpec {
 	switch c.(type) {
 	case *record.ChangeMember, *record.ConfirmBackup, *record.CreateToken, *record.HandOverToken,
 		*record.RemoveToken, *record.RenewToken, *record.Rotate, *record.Secure:
@@ -170,7 +172,7 @@ func (r *rules[C]) stillCancels(s *State, c record.Command) bool { return r.cont
 
 func (r *rules[C]) duringPause(s *State, c record.Command) pauseRule { return r.paused(s, c.(C)) }
 
-// ---- functions that many rows have in a column ----
+// ---- functions that many command specs have in a column ----
 
 func onlyNodes[C record.Command](C) record.Right { return 0 }
 func mayRun[C record.Command](C) record.Right    { return record.MayRun }
@@ -197,8 +199,9 @@ func nothing[C record.Command](*State, C)                          {}
 
 // ---- commands of the nodes ----
 
-// nodeRules is the row of the commands that only nodes request, and that pass in a full farm. The
-// tasks of FireSchedule are checked one by one, and the command inside an As has its own row.
+// nodeRules is the command spec of the commands that only nodes request, and that pass in a full
+// farm. The tasks of FireSchedule are checked one by one, and the command inside an As has its own
+// spec.
 var nodeRules = rules[record.Command]{
 	right:     onlyNodes[record.Command],
 	covers:    noPatterns[record.Command],

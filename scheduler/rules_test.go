@@ -51,8 +51,9 @@ func commandsByType() map[string]record.Command {
 	return commands
 }
 
-// casesOfRowOf returns the names of the commands that rowOf lists. All others get its default.
-func casesOfRowOf(t *testing.T) (names []string) {
+// casesOfCommandSpecOf returns the names of the commands that commandSpecOf lists. All others get
+// its default.
+func casesOfCommandSpecOf(t *testing.T) (names []string) {
 	t.Helper()
 	for node := range ast.Preorder(parse(t, ".", func(name string) bool { return name == "rules.go" }).files[0]) {
 		if clause, ok := node.(*ast.CaseClause); ok {
@@ -64,9 +65,9 @@ func casesOfRowOf(t *testing.T) (names []string) {
 	return names
 }
 
-func TestEachCommandHasARow(t *testing.T) {
+func TestEachCommandHasASpec(t *testing.T) {
 	source, commands := parse(t, "record", isSource), commandsByType()
-	withRow := casesOfRowOf(t)
+	withRow := casesOfCommandSpecOf(t)
 	for _, name := range source.typesWithMethod("AppendTo") {
 		switch {
 		case name == "Access": // a part of Complete
@@ -77,7 +78,7 @@ func TestEachCommandHasARow(t *testing.T) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(commands)) {
-		row := reflect.ValueOf(rowOf(commands[name])).Elem()
+		row := reflect.ValueOf(commandSpecOf(commands[name])).Elem()
 		for i := range row.NumField() {
 			if row.Field(i).IsZero() {
 				t.Errorf("the row of %s has no column %s", name, row.Type().Field(i).Name)

@@ -121,10 +121,11 @@ func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
 // A job keeps the record of a removed failure (see record/job_end.go), but the user may have removed the
 // task to free its ID. So a new task with that ID replaces the record.
 //
-// For example, a map submits the subtasks row-1 to row-4, so that a second map imports no row twice.
-// row-3 fails, and the user removes it. From then on, whatever comes first runs the row: a retry of
-// the job, or the second map. After the second map, the first job still counts a failure, because the
-// new task can do other work, or fail too. Its retry finds that task gone, and repeats nothing.
+// For example, a map submits the subtasks row-1 to row-4, so that a second map imports no row
+// twice. commandSpec-3 fails, and the user removes it. From then on, whatever comes first runs the
+// row: a retry of the job, or the second map. After the second map, the first job still counts a
+// failure, because the new task can do other work, or fail too. Its retry finds that task gone, and
+// repeats nothing.
 //
 // After the retry, the task row-3/r1 has the work, so row-3 keeps its ID, and the second map leaves that
 // row out. If the user removes row-3/r1, a new task row-3 replaces both records.
