@@ -15,7 +15,7 @@ import (
 // enqueueNamespace makes the first task of a namespace a candidate if none of its tasks runs. If
 // some run, their worker may get more.
 func (s *State) enqueueNamespace(n *record.Namespace) {
-	s.namespaces.CountLine(n) // each change of a line ends here, unless a transaction joins it
+	s.namespaces.CountLine(n) // each change of a namespace queue ends here, unless a transaction joins it
 	s.updatePulled(n)
 	if n.Gone || n.Running == len(n.Tasks) {
 		return
@@ -110,7 +110,7 @@ func (s *State) assignCandidates() (barred bool) {
 			s.bar(t, record.EarlyWorkers)
 			barred = true
 		case t.Standing() == record.Aside:
-			s.returnToLines(t)
+			s.returnToNamespaceQueues(t)
 		case n != nil:
 			s.placeNamespace(n, w.Owner.(*record.Worker))
 			s.slotReservations.FollowAssignment(t)
@@ -217,12 +217,13 @@ func (s *State) canFollow(t, before *record.Task) bool {
 	return !t.IsTransaction() && t.Order > before.Order && before.Requirements() == nil && !t.InBackoff(s.due()) && (t.Attempt < maxInAdvance || woken)
 }
 
-// The line of a namespace is Namespace.Tasks: first the running tasks, then the queued ones by
-// Task.Order. A task that has left a line and returns keeps its Order, so it gets ahead of
-// younger tasks and cannot starve.
+// The queue of a namespace is Namespace.Tasks: first the running tasks, then the queued ones by
+// Task.Order. A task that has left a namespace queue and returns keeps its Order, so it gets ahead
+// of younger tasks and cannot starve.
 //
-// Running tasks wait for nothing, and all lines order the others in the same way. So the oldest
-// queued task becomes the first in all of its lines, and a deadlock is impossible.
+// Running tasks wait for nothing, and all namespace queues order the others in the same way. So the
+// oldest queued task becomes the first in all of its namespace queues, and a deadlock is
+// impossible.
 
 // sortRequeued moves the first queued task, which has just been running, behind older ones.
 func (s *State) sortRequeued(n *record.Namespace) {
@@ -233,10 +234,11 @@ func (s *State) sortRequeued(n *record.Namespace) {
 	s.endClaimsBehind(n, i)
 }
 
-// joinLine adds a queued task to a line. A task that it overtakes is no longer a candidate.
-func (s *State) joinLine(n *record.Namespace, t *record.Task) {
+// joinNamespaceQueue adds a queued task to a namespace queue. A task that it overtakes is no longer
+// a candidate.
+func (s *State) joinNamespaceQueue(n *record.Namespace, t *record.Task) {
 	s.makeRoomInMember(n, t)
-	if len(n.Tasks) > 0 && record.CompareInLine(t, n.Tasks[0]) < 0 {
+	if len(n.Tasks) > 0 && record.CompareInNamespaceQueue(t, n.Tasks[0]) < 0 {
 		s.delayed.Remove(n.Tasks[0]) // see delayNamespace
 		s.placement.Dequeue(&n.Tasks[0].Placing)
 	}
@@ -245,7 +247,7 @@ func (s *State) joinLine(n *record.Namespace, t *record.Task) {
 	s.updatePulled(n)
 }
 
-// recordAbsent records which imports of a transaction have no line.
+// recordAbsent records which imports of a transaction have no namespace queue.
 func (s *State) recordAbsent(t *record.Task) {
 	for i, im := range t.Options.Imports() {
 		absent := s.namespaces.Get(im.Name) == nil
@@ -256,8 +258,8 @@ func (s *State) recordAbsent(t *record.Task) {
 	}
 }
 
-// takePlaces adds a queued transaction to its lines, unless it is stranded. The coming or going of one worker calls it for
-// all transactions, so it touches only those that change.
+// takePlaces adds a queued transaction to its namespace queues, unless it is stranded. The coming
+// or going of one worker calls it for all transactions, so it touches only those that change.
 func (s *State) takePlaces(t *record.Task) {
 	s.recordAbsent(t)
 	t.Stranded = t.Strands(s.Level)
@@ -273,11 +275,12 @@ func (s *State) takePlaces(t *record.Task) {
 		s.entry.Spend(record.Turning, t)
 		s.touch(t)
 	}
-	s.joinLines(t)
+	s.joinNamespaceQueues(t)
 }
 
-// joinLines adds a queued transaction to each of its lines in which it does not stand yet.
-func (s *State) joinLines(t *record.Task) {
+// joinNamespaceQueues adds a queued transaction to each of its namespace queues in which it does
+// not stand yet.
+func (s *State) joinNamespaceQueues(t *record.Task) {
 	if s.Level >= since.RequestedStores && s.steps.KeepsOut(t, s.Level) { // it has been stranded, or has stood aside
 		s.leavePlaces(t)
 		s.deferTask(t, t.Order)
@@ -288,7 +291,7 @@ func (s *State) joinLines(t *record.Task) {
 	for _, name := range t.PlaceNames() {
 		n := s.namespaces.Open(name, s.Clock)
 		if !slices.Contains(had, n) {
-			s.joinLine(n, t)
+			s.joinNamespaceQueue(n, t)
 		}
 		t.Places = append(t.Places, n)
 	}
@@ -298,21 +301,21 @@ func (s *State) joinLines(t *record.Task) {
 	}
 }
 
-// leavePlaces removes a transaction from its lines. It must not be a candidate.
+// leavePlaces removes a transaction from its namespace queues. It must not be a candidate.
 func (s *State) leavePlaces(t *record.Task) {
 	places := t.Places
 	t.Places, t.Stranded = nil, false
 	if t.Granted() {
 		t.Options.Sharing.Granted = false
 	}
-	if t.Standing() != record.InLines {
-		s.setStanding(t, record.InLines)
+	if t.Standing() != record.InNamespaceQueues {
+		s.setStanding(t, record.InNamespaceQueues)
 	}
-	s.leaveLines(t, places)
+	s.leaveNamespaceQueues(t, places)
 }
 
-// leaveLines removes a transaction from some lines, and lets these continue.
-func (s *State) leaveLines(t *record.Task, places []*record.Namespace) {
+// leaveNamespaceQueues removes a transaction from some namespace queues, and lets these continue.
+func (s *State) leaveNamespaceQueues(t *record.Task, places []*record.Namespace) {
 	for _, n := range places {
 		n.Remove(t)
 	}
@@ -323,7 +326,7 @@ func (s *State) leaveLines(t *record.Task, places []*record.Namespace) {
 	}
 }
 
-// enqueueIfFirst lets a transaction start if it is first in all of its lines.
+// enqueueIfFirst lets a transaction start if it is first in all of its namespace queues.
 func (s *State) enqueueIfFirst(t *record.Task) {
 	switch {
 	case t.State != record.Queued || t.Placing.IsCandidate() || t.BehindIn() != nil:
@@ -332,7 +335,7 @@ func (s *State) enqueueIfFirst(t *record.Task) {
 	case t.Kind == record.Commit:
 		s.commits = append(s.commits, t)
 	case t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock):
-		s.heldBack = append(s.heldBack, t) // the caller may still be changing lines
+		s.heldBack = append(s.heldBack, t) // the caller may still be changing namespace queues
 	default:
 		s.secureTurn(t)
 		s.addCandidate(t)

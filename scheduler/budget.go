@@ -80,8 +80,8 @@ func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Ta
 }
 
 // The end of one cell can release 100,000 patches that wait behind it. takesTurn reports whether
-// the current entry can still handle a task that is first in its line and needs no worker to leave
-// it. Otherwise the task stays first, and the next entry asks again.
+// the current entry can still handle a task that is first in its namespace queue and needs no
+// worker to leave it. Otherwise the task stays first, and the next entry asks again.
 func (s *State) takesTurn(t *record.Task) bool {
 	isNew := t.Order > s.entry.Order // the size of the entry limits their number, but not their bytes
 	mayGo := (isNew || s.mayDo(record.Turning)) && !s.pause.holdsTurn(t, isNew)
@@ -112,8 +112,8 @@ func (s *State) offerTurns() {
 	}
 }
 
-// Load can find tasks that are first in their line and need no worker. loadTurns queues them, and
-// the next log entry carries them out.
+// Load can find tasks that are first in their namespace queue and need no worker. loadTurns queues
+// them, and the next log entry carries them out.
 func (s *State) loadTurns() {
 	if s.Level < since.WorkBudgets {
 		return
@@ -131,8 +131,8 @@ func (s *State) loadTurns() {
 //
 // So from the level WeighedChanges on, Store counts the bytes that it writes or deletes, and the
 // entry charges them to a work budget. Beyond the budget, a task without a worker stays first in
-// its line until a later entry, and a worker must repeat a heavy report. A change is atomic, so an
-// entry exceeds each budget by at most one change.
+// its namespace queue until a later entry, and a worker must repeat a heavy report. A change is
+// atomic, so an entry exceeds each budget by at most one change.
 
 // spendBytes charges a background operation with the changes of namespaces since an earlier value
 // of ChangedBytes.
@@ -250,7 +250,7 @@ func (s *State) removalsFit(a *record.Access) record.Result {
 // with the same key would be dropped as its duplicate, and then neither would run.
 //
 // The timer that closes an auction is due, but 100,000 others start before it. A late bid would
-// join the line of the auction first, and win.
+// join the namespace queue of the auction first, and win.
 
 // makeWayFor makes the pending changes that concern a submission. It can end tasks, so it must come
 // before the checks of that submission.

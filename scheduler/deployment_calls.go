@@ -156,12 +156,14 @@ func (s *State) dropAverages() {
 // Deployed calls for which a client waits take turns with all other deployed calls, such as timers
 // and messages. side.go in internal/placement has the rule, and this file gives each task its side.
 //
-// Only the first task of a line is a candidate, so turns never change the order within an object.
-// A call behind a due timer would therefore wait for the whole backlog in which that timer stands.
-// Instead, the call pulls the first task of its line out of the backlog, until it is first itself.
+// Only the first task of a namespace queue is a candidate, so turns never change the order within
+// an object. A call behind a due timer would therefore wait for the whole backlog in which that
+// timer stands. Instead, the call pulls the first task of its namespace queue out of the backlog,
+// until it is first itself.
 //
-// No record has a side. It follows from the source of the task and from its line, also while the
-// task runs. So a replica that has just loaded its state counts the same attempts for each side.
+// No record has a side. It follows from the source of the task and from its namespace queue, also
+// while the task runs. So a replica that has just loaded its state counts the same attempts for
+// each side.
 
 // setSide moves a task to a side, unless it has ended.
 func (s *State) setSide(t *record.Task, side placement.Side) {
@@ -173,7 +175,7 @@ func (s *State) setSide(t *record.Task, side placement.Side) {
 	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.Of(t), s.Level), isBooked)
 }
 
-// updatePulled must follow each change of a line.
+// updatePulled must follow each change of a namespace queue.
 func (s *State) updatePulled(n *record.Namespace) {
 	before, now := s.pulled[n], n.ToPull()
 	if before == now {

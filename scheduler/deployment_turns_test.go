@@ -13,8 +13,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// renewals is a farm with one worker and a deployment for all namespaces. The first letter of
-// a task's ID gives its kind: a timer (t), a message in a long line (m) or a call (c).
+// renewals is a farm with one worker and a deployment for all namespaces. The first letter of a
+// task's ID gives its kind: a timer (t), a message in a long namespace queue (m) or a call (c).
 type renewals struct {
 	t     *testing.T
 	s     *State
@@ -219,7 +219,7 @@ func TestCallNamesThePausedTaskAhead(t *testing.T) {
 	}
 }
 
-// Whatever happens to a line, each task has the side that it would get from Load.
+// Whatever happens to a namespace queue, each task has the side that it would get from Load.
 func TestSidesFollowFromTheRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})

@@ -139,9 +139,9 @@
 // on one worker too (transaction.go).
 //
 // A transaction takes its places in assign.go. Step checks its content versions and applies its
-// writes (transaction.go), or runs it again (transaction_wait.go). It leaves its lines while no
-// worker can run it (transaction_wait.go), and those that it has reserved while a limit holds it
-// back (transaction_wait.go).
+// writes (transaction.go), or runs it again (transaction_wait.go). It leaves its namespace queues
+// while no worker can run it (transaction_wait.go), and those that it has reserved while a limit
+// holds it back (transaction_wait.go).
 //
 // The methods in a namespace can belong to a deployment, whose present version supplies their code (deployment_calls.go). A method
 // can remove its namespace together with its timers (subtask.go).
@@ -170,7 +170,7 @@
 //	keepChanges         applies the changed items, or only counts the task for the working copy
 //	linkToStep          makes each submission of the task a message of the next superstep
 //	leaveStep           counts the finished task
-//	releaseSuperstep    lets the next superstep of messages into the lines, when a superstep has ended
+//	releaseSuperstep    lets the next superstep of messages into the namespace queues, when a superstep has ended
 //	endRound            counts the round, and lets a store interval continue or store
 //	advanceStore        creates one task in each member, which reports its working copy
 //	advanceCommit       applies all working copies, and closes the store interval

@@ -321,8 +321,8 @@ func (p *farmPause) putsOff(c record.BackgroundOp) bool {
 	return p.on && (c == record.Hastening || c == record.Informing || c == record.Waking)
 }
 
-// holdsTurn reports whether a task that needs no worker must stay first in its line. isNew means
-// that the current entry has submitted it.
+// holdsTurn reports whether a task that needs no worker must stay first in its namespace queue.
+// isNew means that the current entry has submitted it.
 func (p *farmPause) holdsTurn(t *record.Task, isNew bool) bool {
 	isAskedRemoval := t.Kind == record.Drop && (isNew || p.removing)
 	return p.on && !isAskedRemoval

@@ -216,8 +216,9 @@ func (m *mail) followEnd(h *history, t *Task) {
 	}
 }
 
-// followLoopFailure allows for the documented exception: after a failure, a loop takes its later messages
-// out of that line until the repair, and messages from outside the loop can then pass them.
+// followLoopFailure allows for the documented exception: after a failure, a loop takes its later
+// messages out of that namespace queue until the repair, and messages from outside the loop can
+// then pass them.
 func (m *mail) followLoopFailure(failed *Task) {
 	loop, _, isOfLoop := strings.Cut(cmp.Or(failed.Origin(), failed.ID), "/r")
 	for _, k := range m.open {

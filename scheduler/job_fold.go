@@ -429,7 +429,7 @@ func (s *State) divideFold(t *record.Task, c *record.Complete, parts []record.Pa
 	}
 	for _, x := range behind {
 		s.dequeue(x)
-		inheritPlace(x, x, 0, s.Level) // the new Order only moves it within its line
+		inheritPlace(x, x, 0, s.Level) // the new Order only moves it within its namespace queue
 		s.renew(x)
 		s.touch(x)
 		s.arrive(x)

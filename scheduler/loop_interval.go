@@ -396,7 +396,7 @@ func (s *State) releaseMembers(x *loops.Step) {
 }
 
 // makeRoomInMember ends the store interval of a namespace before another task than the loop's joins
-// its line.
+// its namespace queue.
 func (s *State) makeRoomInMember(n *record.Namespace, t *record.Task) {
 	x := s.steps.Members[n.Name]
 	switch {

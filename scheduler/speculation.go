@@ -266,8 +266,9 @@ func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*re
 	return best
 }
 
-// A running task without a place in a line can have a second attempt on another worker. speculation.go decides when. This
-// file keeps the two attempts apart from the rest of the state machine.
+// A running task without a place in a namespace queue can have a second attempt on another worker.
+// speculation.go decides when. This file keeps the two attempts apart from the rest of the state
+// machine.
 //
 // The task itself always has the older attempt. The second attempt is a copy of its record, which only its worker and the
 // placement know. So it uses a slot and counts for limits like any attempt, and the leader sends and awaits it like any other.

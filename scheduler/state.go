@@ -53,8 +53,8 @@ type State struct {
 
 	// Work that assignReady does before the command ends.
 	workerless []*record.Namespace // namespaces whose first task needs no worker
-	commits    []*record.Task      // tasks of the kind Commit that are first in their lines
-	heldBack   []*record.Task      // transactions that are first in their lines, but that a limit holds back
+	commits    []*record.Task      // tasks of the kind Commit that are first in their namespace queues
+	heldBack   []*record.Task      // transactions that are first in their namespace queues, but that a limit holds back
 	extensible []*record.Namespace // namespaces whose series may get more transactions
 	cancelled  []*record.Task      // tasks that were revoked while they were being cancelled
 	stopping   []*record.Job       // jobs that may have to cancel tasks, see sweep
@@ -320,7 +320,7 @@ func (s *State) loadTask(t *record.Task) error {
 			return fmt.Errorf("runs on unknown worker %q", t.Worker)
 		}
 		shared := n != nil && n.Running > 0
-		if t.InAdvance() { // earlier transactions of its series are already in the lines
+		if t.InAdvance() { // earlier transactions of its series are already in the namespace queues
 			first := s.Head(t.Options.Imports()[0].Name)
 			shared = first != nil && first.State == record.Running
 		}
@@ -362,7 +362,7 @@ func (s *State) loadTask(t *record.Task) error {
 	return nil
 }
 
-// loadPlaces adds a transaction to its lines while the state is loaded.
+// loadPlaces adds a transaction to its namespace queues while the state is loaded.
 func (s *State) loadPlaces(t *record.Task) error {
 	t.Stranded = t.Strands(s.Level)
 	if t.Stranded {
@@ -385,7 +385,7 @@ func (s *State) loadPlaces(t *record.Task) error {
 	return nil
 }
 
-// loadCandidates queues the first tasks of the lines, once these are complete.
+// loadCandidates queues the first tasks of the namespace queues, once these are complete.
 func (s *State) loadCandidates(live []*record.Task) {
 	for _, t := range live {
 		isFirst := t.State == record.Queued && len(t.Places) > 0 && t.BehindIn() == nil

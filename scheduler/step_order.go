@@ -15,27 +15,28 @@ import (
 
 // A part must not see the messages of its own step. In a stencil, c0 computes and sends its new
 // value to c1. If that arrived first, c1 would mix the values of two iterations. So a step buffers
-// messages, which then wait outside all lines, like tasks with an open dependency.
+// messages, which then wait outside all namespace queues, like tasks with an open dependency.
 //
-// A plain step buffers a message until the receiver's part is ahead of it in the line, or has
-// ended. A part that is blocked releases messages too, because it may be waiting for them.
+// A plain step buffers a message until the receiver's part is ahead of it in the namespace queue,
+// or has ended. A part that is blocked releases messages too, because it may be waiting for them.
 //
 // A loop must give the same result however it is interrupted, and a sum of floats depends on its
 // order. So a round runs in supersteps: first all parts, then their messages, then the messages of
-// those. A superstep enters the lines by the position of the senders, and then in the order of
-// sending. After a failure, the loop releases nothing, and buffers the later messages of that
-// receiver again.
+// those. A superstep enters the namespace queues by the position of the senders, and then in the
+// order of sending. After a failure, the loop releases nothing, and buffers the later messages of
+// that receiver again.
 //
 // A task outside the group sends with the position of the group's last namespace on its way. If c0 asks two
 // such tasks, either can answer first. So their answers get the order of the questions.
 //
 // loops/step_order.go keeps later tasks behind the buffered messages.
 
-// maxReleased is the number of a loop's messages that are in lines. It limits the work after a
-// failure.
+// maxReleased is the number of a loop's messages that are in namespace queues. It limits the work
+// after a failure.
 const maxReleased = 4096
 
-// buffersMessage decides about a task that could enter its lines, and reports whether it must wait.
+// buffersMessage decides about a task that could enter its namespace queues, and reports whether it
+// must wait.
 func (s *State) buffersMessage(t *record.Task) bool {
 	x := s.steps.Of(t)
 	if x == nil {
@@ -85,8 +86,8 @@ func (s *State) bufferMessage(x *loops.Step, t *record.Task) {
 // loop. b has the earlier submissions of the report.
 //
 // Messages that multiply in each superstep would otherwise fill the queue of all users. Other
-// senders count only the line. So the buffered messages of a failed loop refuse neither a repair
-// nor the work of others.
+// senders count only the namespace queue. So the buffered messages of a failed loop refuse neither
+// a repair nor the work of others.
 func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
 	isInLoop := sender.Link() != nil && sender.Link().InLoop
 	waiting := len(line) + l.BufferedFor[c.Namespace] + b.queued[c.Namespace]
@@ -160,7 +161,7 @@ func (s *State) releaseSuperstep(x *loops.Step) {
 	}
 }
 
-// bufferAgain takes the messages of a loop out of the line of a namespace, because an earlier one
+// bufferAgain takes the messages of a loop out of the queue of a namespace, because an earlier one
 // has failed.
 func (s *State) bufferAgain(x *loops.Step, name string) {
 	isOther := func(t *record.Task) bool { return s.steps.Of(t) != x || t.IsPart() || t.Namespace != name }
@@ -180,7 +181,7 @@ func (s *State) bufferAgain(x *loops.Step, name string) {
 	if len(later) > 0 && n.Running > 0 {
 		s.revokeNamespace(n)
 	}
-	n.Delayed++ // keeps the record while its line is empty
+	n.Delayed++ // keeps the record while its namespace queue is empty
 	for _, t := range slices.Backward(later) {
 		if t.State == record.Running {
 			s.revokeTransaction(t)
@@ -227,14 +228,14 @@ func (s *State) hasDueMessage(name string, place uint64) bool {
 			return false
 		}
 		part := x.LivePart(position, s.tasks, s.Level)
-		isTransactionInLines := s.steps.Of(part) == x && len(part.Places) > 0
-		return isTransactionInLines || x.PartReleases(position, s.tasks, &s.namespaces, s.Level)
+		isTransactionInNamespaceQueues := s.steps.Of(part) == x && len(part.Places) > 0
+		return isTransactionInNamespaceQueues || x.PartReleases(position, s.tasks, &s.namespaces, s.Level)
 	})
 }
 
-// arrive queues a task that enters its lines for the first time, or makes it a deferred task. A
-// fold task follows only a store and other fold tasks, because divideFold puts them into their
-// order.
+// arrive queues a task that enters its namespace queues for the first time, or makes it a deferred
+// task. A fold task follows only a store and other fold tasks, because divideFold puts them into
+// their order.
 func (s *State) arrive(t *record.Task) {
 	place := s.steps.PlaceOf(t)
 	follows := s.deferredTasks.HasFoldFor(t)
@@ -267,8 +268,8 @@ func (s *State) follow(t *record.Task, place uint64) {
 	s.touch(t)
 }
 
-// releaseDeferredTask lets the first deferred task for a line enter its lines, if it has its turn.
-// Beyond the work budget, it leaves that to a later entry.
+// releaseDeferredTask lets the first deferred task for a namespace queue enter its namespace
+// queues, if it has its turn. Beyond the work budget, it leaves that to a later entry.
 func (s *State) releaseDeferredTask(name string) {
 	list := s.deferredTasks.ByLine[name]
 	if len(list) == 0 || s.mustFollow(list[0], list[0].Sending().Place) {

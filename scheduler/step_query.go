@@ -202,9 +202,9 @@ func (q MessageQueries) withFiles(prefix, cursor string, limit int) (list []*rec
 // A loop can stand still without a failure, and its user would see only a round that never ends.
 // Clients ask several times a second, so these queries look at the group and not at all live tasks.
 
-// describeStandstill describes a round that can never go on, or returns "". Such a round has no task
-// in a line, and no event or timeout will give it one. The check looks only at that symptom, so it
-// also notices a fault in the rules of loops.
+// describeStandstill describes a round that can never go on, or returns "". Such a round has no
+// task in a namespace queue, and no event or timeout will give it one. The check looks only at that
+// symptom, so it also notices a fault in the rules of loops.
 func (s *State) describeStandstill(x *loops.Step) string {
 	isGivenUp := x.Ending || x.Undone
 	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp

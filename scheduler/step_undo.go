@@ -310,7 +310,7 @@ func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, r
 }
 
 // releaseMessagesOf takes a portion of the live messages out of an undone step. Those of a loop
-// first enter their lines, in the order of their supersteps.
+// first enter their namespace queues, in the order of their supersteps.
 func (s *State) releaseMessagesOf(x *loops.Step) {
 	for x.Held[loops.LoopGate] != nil && s.mayDo(record.Stepping) {
 		s.releaseMessage(x.FirstHeld(loops.LoopGate))

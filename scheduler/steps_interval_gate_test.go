@@ -24,7 +24,7 @@ func TestOtherTasksWaitForTheStore(t *testing.T) {
 	}
 }
 
-// A handler can write to a namespace that it has not announced, if that line is empty.
+// A handler can write to a namespace that it has not announced, if that namespace queue is empty.
 func TestTransactionCannotWriteUnderAWorkingCopy(t *testing.T) {
 	s := newStoreIntervalScene(t)
 	s.do(intervalLoop(9, false))
@@ -61,7 +61,7 @@ func TestTwoLoopsNeverHaveWorkingCopiesOfOneMember(t *testing.T) {
 		s.do(intervalLoop(9, false))
 		s.runIn(trio...) // the parts of round 1
 		s.runIn(trio...) // its messages
-		s.runIn("c0")    // it has a working copy now, and an empty line
+		s.runIn("c0")    // it has a working copy now, and an empty namespace queue
 		s.runIn("slow")  // the other loop could begin a store interval
 		s.runToEnd()
 		s.wantLog("c0", strings.NewReplacer(">", "> k", "m2", "m2 k").Replace(logAfter(9)))
@@ -99,7 +99,7 @@ func TestTransactionReadsTheLastStoreDuringAStoreInterval(t *testing.T) {
 	})
 }
 
-// foldInto runs a job with one result, whose fold enters the line of a namespace at once.
+// foldInto runs a job with one result, whose fold enters the queue of a namespace at once.
 func (s *storeIntervalScene) foldInto(namespace string) {
 	s.t.Helper()
 	s.do(&record.OpenJob{ID: "j", Fold: namespace})
@@ -110,7 +110,7 @@ func (s *storeIntervalScene) foldInto(namespace string) {
 func TestFoldInAMember(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *storeIntervalScene) {
 		s.beginInRound(5)
-		s.runIn("c1") // its line is empty now
+		s.runIn("c1") // its namespace queue is empty now
 		s.foldInto("c1")
 		s.runToEnd()
 		if s.state.Level >= since.RequestedStores {

@@ -325,7 +325,8 @@ func (s *State) MessagesFrom(origin string, limit int) (live int, failed []*reco
 	return s.live.ByOrigin[origin], failed, expired
 }
 
-// examinedLine is the number of tasks at the front of a line among which MessagesTo looks for a message.
+// examinedLine is the number of tasks at the front of a namespace queue among which MessagesTo
+// looks for a message.
 const examinedLine = 1000
 
 // MessagesTo reports whether a message is due in a namespace, and returns at most limit failed or cancelled ones. Timers and

@@ -177,7 +177,7 @@ func (s *State) delay(t *record.Task) {
 	}
 }
 
-// enqueue adds a task to its queue, or to the lines of its namespaces.
+// enqueue adds a task to its queue, or to the queues of its namespaces.
 func (s *State) enqueue(t *record.Task) {
 	t.Ready = s.Clock
 	switch {
@@ -189,7 +189,7 @@ func (s *State) enqueue(t *record.Task) {
 		s.addCandidate(t)
 	default:
 		n := s.namespaces.Open(t.Namespace, s.Clock)
-		s.joinLine(n, t)
+		s.joinNamespaceQueue(n, t)
 		s.enqueueNamespace(n)
 	}
 }

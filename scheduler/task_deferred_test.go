@@ -86,7 +86,7 @@ func TestStepsOfDeadClientsDoNotWaitForEachOther(t *testing.T) {
 	s.wantLog("c2", "> s1c0 bc0 s0")
 }
 
-// The messages enter their line in portions, long after the step has ended.
+// The messages enter their namespace queue in portions, long after the step has ended.
 func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 	const messages = 100
 	nexts := map[string]func(*scene){
@@ -264,7 +264,7 @@ func TestRetriedMessageDoesNotWaitForItself(t *testing.T) {
 	s.wantLog("c1", "> a ac0")
 }
 
-// deferredTaskScene has the deferred task b/0 in c1, whose line is empty.
+// deferredTaskScene has the deferred task b/0 in c1, whose namespace queue is empty.
 func deferredTaskScene(t *testing.T) *scene {
 	s := newSceneOfLevel(t, since.OrderedMessages)
 	s.do(&record.OpenStep{ID: "a", Group: trio})

@@ -73,7 +73,7 @@ func (s *State) followUnfit(t *record.Task, c *record.Complete) *record.Complete
 		t.FailedAttempts().BeginRound()
 		return &record.Complete{Status: record.Failure, Cause: c.Cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
-	if again && !t.IsTransaction() { // a transaction would lose its place in its lines
+	if again && !t.IsTransaction() { // a transaction would lose its place in its namespace queues
 		t.NotBefore = s.Clock + record.RefaultPause
 	}
 	return c

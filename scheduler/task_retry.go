@@ -260,8 +260,9 @@ func stillNeeded(t *record.Task) record.Result {
 // compute the same wait. A task whose worker was lost, or that a worker returned, does not
 // wait.
 //
-// In a namespace, the tasks behind a waiting task also wait, because their order is guaranteed.
-// A private task keeps its position in its queue. A transaction leaves its lines meanwhile.
+// In a namespace, the tasks behind a waiting task also wait, because their order is guaranteed. A
+// private task keeps its position in its queue. A transaction leaves its namespace queues
+// meanwhile.
 
 // KeepFullBackoffs stops the shortening of waits, so that a test knows when a retry starts. The setting is not stored, so
 // a state that has replicas must not get it.

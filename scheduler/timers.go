@@ -114,7 +114,7 @@ func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
 	}
 	s.remarkOnEndedRequests(t, n.Name)
 	s.retention.Bindings().Clear(n.Name)                                                              // their live tasks are among its own messages
-	s.cancelCalls(active.PendingEvent{Name: n.Name, Remover: t.ID, State: active.WithTimers}, ending) // the Drop is first in the line, so none of them starts
+	s.cancelCalls(active.PendingEvent{Name: n.Name, Remover: t.ID, State: active.WithTimers}, ending) // the Drop is first in the namespace queue, so none of them starts
 	s.clearNamespace(n, t)
 	return record.Result{Code: record.OK}
 }

@@ -9,9 +9,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// A transaction is a task that imports namespaces. It has a place in the line of its own namespace
-// and of each one that it writes, and it starts when it is first in all of them (assign.go). For the
-// placement it is a private task: its worker gets a copy of each namespace and keeps none.
+// A transaction is a task that imports namespaces. It has a place in the queue of its own namespace
+// and of each one that it writes, and it starts when it is first in all of them (assign.go). For
+// the placement it is a private task: its worker gets a copy of each namespace and keeps none.
 // Further transactions with the same namespaces can follow it there (transaction.go).
 //
 // A transaction has no place in a namespace that it only reads. Its report names the versions that
@@ -129,8 +129,9 @@ func (s *State) applyWrites(t *record.Task, a *record.Access) {
 	t.AddImports(a)
 }
 
-// dropInCommit removes a namespace for a transaction. conflict has checked that no other task is first in its line, so
-// none runs there. The tasks that wait in the line continue in an empty namespace, as after a task of the kind Drop.
+// dropInCommit removes a namespace for a transaction. conflict has checked that no other task is
+// first in its namespace queue, so none runs there. The tasks that wait in the namespace queue
+// continue in an empty namespace, as after a task of the kind Drop.
 func (s *State) dropInCommit(t *record.Task, name string) {
 	s.endOwnWork(name, t)
 	n := s.namespaces.Get(name)
@@ -172,11 +173,11 @@ func (s *State) commit(t *record.Task) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// A reservation is a task of the kind Commit that has no Body yet. With it, a client whose transaction
-// keeps meeting conflicts waits for its turn like any other transaction. When the reservation is first in
-// all its lines it is granted, and nothing passes it. The client then reads, and submits its Commit with
-// the same ID. Until then it repeats the submission of the reservation, which renews the deadline. So the
-// places of a dead client are soon free.
+// A reservation is a task of the kind Commit that has no Body yet. With it, a client whose
+// transaction keeps meeting conflicts waits for its turn like any other transaction. When the
+// reservation is first in all its namespace queues it is granted, and nothing passes it. The client
+// then reads, and submits its Commit with the same ID. Until then it repeats the submission of the
+// reservation, which renews the deadline. So the places of a dead client are soon free.
 
 // continueReservation renews a reservation, or gives it its Body.
 func (s *State) continueReservation(t *record.Task, body []byte) record.Result {
@@ -191,7 +192,7 @@ func (s *State) continueReservation(t *record.Task, body []byte) record.Result {
 	return record.Result{Code: record.OK, Order: t.Order}
 }
 
-// grant lets a reservation hold the namespaces in whose lines it is first.
+// grant lets a reservation hold the namespaces in whose queues it is first.
 func (s *State) grant(t *record.Task) {
 	if !t.Granted() {
 		t.Options.Sharing.Granted = true
@@ -199,26 +200,27 @@ func (s *State) grant(t *record.Task) {
 	}
 }
 
-// A series consists of running transactions that use the same namespaces, have a place in each of them, and
-// are next to each other at the front of these lines. Like the tasks of one namespace, they share a slot. Their
-// worker runs each one on the results of the one before it, without waiting for the commit.
+// A series consists of running transactions that use the same namespaces, have a place in each of
+// them, and are next to each other at the front of these namespace queues. Like the tasks of one
+// namespace, they share a slot. Their worker runs each one on the results of the one before it,
+// without waiting for the commit.
 //
 // Nothing but the series can change its namespaces, and each change raises a version by one. So the sum of the
 // versions is the same on the worker and here only if Step has applied every change that the worker assumes.
 // The report of a transaction that was assigned in advance names this sum as its BaseVersion.
 //
-// A transaction that has to run again takes the later ones of its series with it, so a series never changes the
-// order of a line.
+// A transaction that has to run again takes the later ones of its series with it, so a series never
+// changes the order of a namespace queue.
 
-// scheduleSeries makes followUp look for transactions that can follow the first task of a line. That must wait until
-// the command has put all tasks into their lines.
+// scheduleSeries makes followUp look for transactions that can follow the first task of a namespace
+// queue. That must wait until the command has put all tasks into their namespace queues.
 func (s *State) scheduleSeries(n *record.Namespace) {
 	if s.Level >= since.TransactionSeries && len(n.Tasks) > 1 && len(n.Tasks[0].Series()) > 0 {
 		s.extensible = append(s.extensible, n)
 	}
 }
 
-// extendSeries is assignMore for a line whose first task is a running transaction.
+// extendSeries is assignMore for a namespace queue whose first task is a running transaction.
 func (s *State) extendSeries(n *record.Namespace) {
 	if len(n.Tasks) == 0 || !s.assignsTasks() {
 		return
@@ -252,7 +254,8 @@ func (s *State) revokeFollowers(t *record.Task) {
 	}
 }
 
-// revokeTransaction takes a transaction back from its worker, and returns it to its lines.
+// revokeTransaction takes a transaction back from its worker, and returns it to its namespace
+// queues.
 func (s *State) revokeTransaction(t *record.Task) {
 	s.revoke(t)
 	if s.endIfCancelling(t) {

@@ -50,7 +50,7 @@ func (m *channelModel) receive() {
 	m.s.Step(c)
 }
 
-// run completes the first attempt in the line, and reports whether there is one.
+// run completes the first attempt in the namespace queue, and reports whether there is one.
 func (m *channelModel) run() bool {
 	x := m.s.Head("pipe")
 	if x == nil {

@@ -19,7 +19,7 @@ func checkClaims(s *State) error {
 		return fmt.Errorf("task %s has not stepped aside", s.heldBack[0].ID)
 	}
 	for id, t := range s.tasks.ByID {
-		if s.Level < since.HeldTransactions && t.Standing() != record.InLines {
+		if s.Level < since.HeldTransactions && t.Standing() != record.InNamespaceQueues {
 			return fmt.Errorf("task %s has a standing at level %d", id, s.Level)
 		}
 		if want := t.State == record.Queued && t.Standing().Claims(); t.Placing.HasClaim() != want {

@@ -123,7 +123,7 @@ func (g *traffic) addImports(c *record.Submit) {
 	if c.Options == nil {
 		c.Options = &record.TaskOptions{}
 	}
-	if !g.one(10) { // a task without a fitting worker stops all of its lines
+	if !g.one(10) { // a task without a fitting worker stops all of its namespace queues
 		c.Options.Needs = nil
 	}
 	if c.Kind == record.Run && g.one(2) { // long enough to be overtaken meanwhile
@@ -231,7 +231,7 @@ func (h *history) followTransaction(t *record.Task, c record.Command) {
 	}
 }
 
-// checkLines checks that transactions stand in the right lines, and only in those.
+// checkLines checks that transactions stand in the right namespace queues, and only in those.
 func checkLines(s *State) error {
 	for id, t := range s.tasks.ByID {
 		var is, want []string
@@ -265,7 +265,7 @@ func checkLines(s *State) error {
 			return fmt.Errorf("task %s has an option that level %d lacks", id, s.Level)
 		}
 	}
-	return checkTasksInLines(s)
+	return checkTasksInNamespaceQueues(s)
 }
 
 func hasLivingWorker(s *State, t *record.Task) bool {
@@ -274,7 +274,7 @@ func hasLivingWorker(s *State, t *record.Task) bool {
 	})
 }
 
-// checkSeries checks a task of a line together with the one before it.
+// checkSeries checks a task of a namespace queue together with the one before it.
 func checkSeries(t, before *record.Task) error {
 	if t.State != record.Running || !t.IsTransaction() && !before.IsTransaction() {
 		return nil
@@ -286,7 +286,7 @@ func checkSeries(t, before *record.Task) error {
 	return nil
 }
 
-func checkTasksInLines(s *State) error {
+func checkTasksInNamespaceQueues(s *State) error {
 	for name, n := range s.namespaces.ByName {
 		for i, t := range n.Tasks {
 			if t.InAdvance() && t.State != record.Running {
@@ -360,7 +360,8 @@ func hasScout(s *State, t *record.Task, name string) bool {
 
 // ---- transcripts ----
 
-// take is State.take. It also records what assigned transactions read, and checks the lines.
+// take is State.take. It also records what assigned transactions read, and checks the namespace
+// queues.
 func (p *player) take() []string {
 	for _, e := range p.s.effects {
 		if e.Kind != record.Assigned {

@@ -9,8 +9,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// A task is blocked if its code has found a condition to be false. It is then in no line and has no
-// worker. The next change of one of its namespaces queues it again.
+// A task is blocked if its code has found a condition to be false. It is then in no namespace queue
+// and has no worker. The next change of one of its namespaces queues it again.
 //
 // A handler names its namespaces only in its report, and can add a time at which its wait ends in any case. Such a task
 // is both blocked and delayed. The first of the two events ends both waits.
@@ -34,8 +34,8 @@ const (
 	shortCycleSteps = 32 // if it runs for every waiting task
 )
 
-// Cycle returns the IDs of blocked tasks that wait for each other, beginning with t, or nil. Each of
-// them imports a namespace that the next one would change, and in which no task is in line. A new
+// Cycle returns the IDs of blocked tasks that wait for each other, beginning with t, or nil. Each
+// of them imports a namespace that the next one would change, and in which no task is queued. A new
 // task can still end the cycle.
 func (s *State) Cycle(t *record.Task) []string { return s.findCycle(t, maxCycleSteps) }
 
@@ -92,16 +92,16 @@ func (s *State) describeBlocked(t *record.Task) string {
 
 // A worker describes the condition for which an attempt waits. Step uses the description for two rules.
 //
-// Tasks with the same guard wait for the same thing, such as a value in one mailbox: if one of them has
-// to wait, the others would too. So a change wakes only the oldest of them. When that task no longer waits
-// for the guard, the next ones follow. All of them have a place in one line, so they could not run at
-// the same time anyway.
+// Tasks with the same guard wait for the same thing, such as a value in one mailbox: if one of them
+// has to wait, the others would too. So a change wakes only the oldest of them. When that task no
+// longer waits for the guard, the next ones follow. All of them have a place in one namespace
+// queue, so they could not run at the same time anyway.
 //
 // Later messages pass one that waits, because they may wake it. But a message that sends to a channel, or
 // closes it, must not pass one that waits for space there.
 
-// handOverTasks is the number of tasks with the same guard that follow one that has left. It is more
-// than one, so that a guard that stays open soon fills the line.
+// handOverTasks is the number of tasks with the same guard that follow one that has left. It is
+// more than one, so that a guard that stays open soon fills the namespace queue.
 const handOverTasks = 2
 
 // wakeNext queues the tasks that a hand-over names.
@@ -226,7 +226,7 @@ func (s *State) rerun(t *record.Task, c *record.Complete, by string) {
 	switch {
 	case by == "":
 		x.Conflicts = 0
-	case t.Uses(by): // also for a false condition: a busy import must not keep the task first in its lines
+	case t.Uses(by): // also for a false condition: a busy import must not keep the task first in its namespace queues
 		x.Conflicts++
 	}
 	if c.Access != nil {
@@ -277,15 +277,16 @@ func (s *State) wakeIf(name string, selects func(*record.Task) bool) {
 	}
 }
 
-// After a conflict or a wait, a transaction reserves places in lines. A pause or a limit of its queue, key or job must not
-// stop these namespaces. So a transaction that is held back stands aside: it keeps only the places that give cells their
-// order, and waits as an ordinary candidate. When the placement chooses it, it returns to its lines with its old Order.
+// After a conflict or a wait, a transaction reserves places in namespace queues. A pause or a limit
+// of its queue, key or job must not stop these namespaces. So a transaction that is held back
+// stands aside: it keeps only the places that give cells their order, and waits as an ordinary
+// candidate. When the placement chooses it, it returns to its namespace queues with its old Order.
 //
 // Another task may run there by then, and the limit could be reached again before that task ends. So the transaction takes
 // a claim within its limits (placement/claim.go), and keeps it until it starts. Only running tasks and tasks with
 // claims stand ahead of a task with a claim. Therefore it waits for no task that needs a place within the same limits.
 //
-// Below the level HeldTransactions, all tasks have the standing InLines.
+// Below the level HeldTransactions, all tasks have the standing InNamespaceQueues.
 
 // setStanding changes the standing of a transaction, and takes or ends its claim.
 func (s *State) setStanding(t *record.Task, to record.Standing) {
@@ -299,7 +300,8 @@ func (s *State) setStanding(t *record.Task, to record.Standing) {
 	}
 }
 
-// secureTurn follows the moment at which a transaction that is below its limits becomes first in all its lines.
+// secureTurn follows the moment at which a transaction that is below its limits becomes first in
+// all its namespace queues.
 func (s *State) secureTurn(t *record.Task) {
 	switch {
 	case t.NeedsClaim(s.Level):
@@ -309,7 +311,8 @@ func (s *State) secureTurn(t *record.Task) {
 	}
 }
 
-// stepAsideIfHeld decides on a task of State.heldBack, whose lines and limits may have changed meanwhile.
+// stepAsideIfHeld decides on a task of State.heldBack, whose namespace queues and limits may have
+// changed meanwhile.
 func (s *State) stepAsideIfHeld(t *record.Task) {
 	switch {
 	case t.State != record.Queued || len(t.Places) == 0 || t.BehindIn() != nil:
@@ -322,7 +325,8 @@ func (s *State) stepAsideIfHeld(t *record.Task) {
 	}
 }
 
-// stepAside takes a queued transaction out of the lines in which it has reserved a place.
+// stepAside takes a queued transaction out of the namespace queues in which it has reserved a
+// place.
 func (s *State) stepAside(t *record.Task) {
 	s.placement.Dequeue(&t.Placing)
 	s.setStanding(t, record.Aside)
@@ -337,15 +341,16 @@ func (s *State) stepAside(t *record.Task) {
 		}
 	}
 	t.Places = kept
-	s.leaveLines(t, left)
+	s.leaveNamespaceQueues(t, left)
 	s.enqueueIfFirst(t)
 }
 
-// returnToLines gives all places to a transaction that stands aside, and that the placement has just chosen.
-func (s *State) returnToLines(t *record.Task) {
-	s.setStanding(t, record.InLines)
+// returnToNamespaceQueues gives all places to a transaction that stands aside, and that the
+// placement has just chosen.
+func (s *State) returnToNamespaceQueues(t *record.Task) {
+	s.setStanding(t, record.InNamespaceQueues)
 	s.recordAbsent(t)
-	s.joinLines(t)
+	s.joinNamespaceQueues(t)
 	switch {
 	case t.IsDeferredTask(), !t.NeedsClaim(s.Level), !t.MayClaim():
 	case t.IsHandler():
@@ -355,13 +360,14 @@ func (s *State) returnToLines(t *record.Task) {
 	}
 }
 
-// endClaimsBehind ends the claims that follow a queued task without a claim. at is the index of that task in the line.
+// endClaimsBehind ends the claims that follow a queued task without a claim. at is the index of
+// that task in the namespace queue.
 func (s *State) endClaimsBehind(n *record.Namespace, at int) {
 	if at+1 == len(n.Tasks) || !n.Tasks[at+1].Placing.HasClaim() {
 		return
 	}
 	t := n.Tasks[at+1]
-	s.setStanding(t, record.InLines)
+	s.setStanding(t, record.InNamespaceQueues)
 	for _, other := range t.Places {
 		s.endClaimsBehind(other, other.Position(t))
 	}
@@ -372,8 +378,8 @@ func (s *State) endClaimsBehind(n *record.Namespace, at int) {
 // without a claim steps aside only at its turn.
 func (s *State) reviewClaims(selects func(*record.Task) bool) {
 	affected := func(t *record.Task) bool {
-		waitsInLine := len(t.Places) > 0 && t.State == record.Queued
-		if !waitsInLine || !selects(t) {
+		waitsInNamespaceQueue := len(t.Places) > 0 && t.State == record.Queued
+		if !waitsInNamespaceQueue || !selects(t) {
 			return false
 		}
 		return t.Standing().Claims() || t.NeedsClaim(s.Level)
@@ -390,8 +396,9 @@ func (s *State) reviewClaims(selects func(*record.Task) bool) {
 	}
 }
 
-// A transaction is stranded while no worker could run it. It then stands in no line, because it would
-// stop its namespaces, and through other transactions further ones. It keeps its Order.
+// A transaction is stranded while no worker could run it. It then stands in no namespace queue,
+// because it would stop its namespaces, and through other transactions further ones. It keeps its
+// Order.
 
 // reviewServed calls reviewPlaces if a change of the workers has made that necessary.
 func (s *State) reviewServed() {
@@ -400,8 +407,8 @@ func (s *State) reviewServed() {
 	}
 }
 
-// reviewPlaces returns transactions to their lines if they have a worker again, and takes out those
-// that have lost their last one.
+// reviewPlaces returns transactions to their namespace queues if they have a worker again, and
+// takes out those that have lost their last one.
 func (s *State) reviewPlaces() {
 	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Stranded && !t.Strands(s.Level) }) {
 		s.takePlaces(t)

@@ -15,7 +15,7 @@ import (
 //	rounds ID                               show its progress, see showRounds
 //	seats ID                                show the slots that it keeps
 //	drafts NS ...                           show the working copies that the running tasks of namespaces continue
-//	complete @NS                            report the first task in the line of a namespace
+//	complete @NS                            report the first task in the queue of a namespace
 //	complete ID [nodraft=CAUSE]             the worker lacks the working copy; by default it names the assigned one
 func (p *player) loopCommand(id string) record.Command {
 	switch f := p.f; f.words[0] {

@@ -41,7 +41,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	read ID NS ...                      a client or handler reads namespaces; transactions read when they are assigned
 //	commit ID [writes=NS,NS] [drops=NS,NS]   submit the reads of ID with these writes and removals
 //	reserve ID NS ...                   reserve namespaces for a commit, or renew the reservation
-//	line NS ...                         show the lines of namespaces
+//	line NS ...                         show the queues of namespaces
 //	complete ID [attempt=N] [worker=W] [inc=N] [epoch=N] [base=N] [took=MILLISECONDS]
 //	       [put=K:V] [parts=K:PART+PART] [del=K] [fail=CAUSE] [wrong=CAUSE] [stopped] [snooze=SECONDS] [out=BYTES]
 //	       [unfit=CAUSE] [disturbed=CAUSE]  a fault of the worker

@@ -137,8 +137,9 @@ func describeAwaitedAttempt(w *record.Worker, t *record.Task, loop *loops.Step) 
 // loss no longer counts. It stays void in these cases:
 //
 //   - Its task has ended, even if a Retry has followed.
-//   - One of its namespaces has changed, or another task is ahead of it in a line. A cell can follow the attempt that it has
-//     followed before, but a transaction must be the first of its series.
+//   - One of its namespaces has changed, or another task is ahead of it in a namespace queue. A
+//     cell can follow the attempt that it has followed before, but a transaction must be the first
+//     of its series.
 //   - Its queue or key has no capacity for one more running attempt.
 //   - The worker may no longer have the task, or has got other tasks since the loss, which may use its resources.
 
@@ -181,7 +182,7 @@ func (s *State) resumeHeld(c *record.WorkerUp) bool {
 		newest = max(newest, t.Seq)
 	}
 	drain := w.Drain
-	w.Drain, w.Awaited = false, nil // so that stranded transactions return to their lines
+	w.Drain, w.Awaited = false, nil // so that stranded transactions return to their namespace queues
 	s.workers.Changed(w)
 	s.reviewServed()
 	for _, t := range slices.Compact(tasks) {
@@ -201,7 +202,8 @@ func (s *State) resumeHeld(c *record.WorkerUp) bool {
 	return true
 }
 
-// keepsTurn reports whether the last attempt of a queued task could continue as far as its lines go.
+// keepsTurn reports whether the last attempt of a queued task could continue as far as its
+// namespace queues go.
 func (s *State) keepsTurn(t *record.Task) bool {
 	n := s.namespaces.Get(t.Home())
 	switch {

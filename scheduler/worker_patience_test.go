@@ -101,7 +101,8 @@ func TestWaitEndsEarly(t *testing.T) {
 	}
 }
 
-// An awaited transaction keeps its lines. One that only waits for the silent worker leaves them.
+// An awaited transaction keeps its namespace queues. One that only waits for the silent worker
+// leaves them.
 func TestSilenceAndTransactions(t *testing.T) {
 	s := newPatientScene(t, 2)
 	for _, ns := range []string{"a", "b"} {

@@ -327,9 +327,10 @@ func (t *Token) CoversSchedule(x *Schedule) Result {
 // A token with the role call changes an object only through the deployed methods. Its only commands are Submit and Detach, and it
 // sees only its own tasks.
 //
-// Most options would give it more power than that. A unique key can suppress a timer. A label, a resource or a backoff can
-// stop the line of an object. A delay or a dependency lets a call start after the revocation of the token. So this file
-// lists the harmless options, and a new option is refused until it is listed.
+// Most options would give it more power than that. A unique key can suppress a timer. A label, a
+// resource or a backoff can stop the queue of an object. A delay or a dependency lets a call start
+// after the revocation of the token. So this file lists the harmless options, and a new option is
+// refused until it is listed.
 
 var ProgramNeed = kinds.Of(string(kinds.Program), "").Capability("")
 

@@ -144,7 +144,7 @@ const (
 	Cancelling                     // tasks of jobs, deployments and namespaces, see scheduler/job_end.go and scheduler/deployment_calls.go
 	Informing                      // tasks that wait for one that has ended, see scheduler/task_timing.go
 	Waking                         // blocked tasks, see scheduler/transaction_wait.go
-	Turning                        // tasks that leave a line without a worker, so that the next one has its turn
+	Turning                        // tasks that leave a namespace queue without a worker, so that the next one has its turn
 	Avoiding                       // retries that wait for a better worker, see scheduler/task_fault.go
 	Stepping                       // parts and messages of steps, see loops/step.go
 	Releasing                      // tasks that wait for memory, see scheduler/memory_backlog.go

@@ -10,20 +10,21 @@ import (
 	"farm/scheduler/since"
 )
 
-// Dequeue is the opposite of State.enqueueNamespace. Call it before the first task of a line changes.
+// Dequeue is the opposite of State.enqueueNamespace. Call it before the first task of a namespace
+// queue changes.
 func (n *Namespace) Dequeue(p *placement.Placement) {
 	if len(n.Tasks) > 0 && !n.Tasks[0].IsTransaction() {
 		p.Dequeue(&n.Tasks[0].Placing)
 	}
 }
 
-// HoldsPlaces reports whether no task can pass t in its lines.
+// HoldsPlaces reports whether no task can pass t in its namespace queues.
 func (t *Task) HoldsPlaces() bool {
 	return t.State == Running || t.Granted() || t.Standing() == Unpassable
 }
 
-// CompareInLine orders the tasks of a line.
-func CompareInLine(a, b *Task) int {
+// CompareInNamespaceQueue orders the tasks of a namespace queue.
+func CompareInNamespaceQueue(a, b *Task) int {
 	switch {
 	case a.HoldsPlaces() == b.HoldsPlaces():
 		return cmp.Compare(a.Order, b.Order)
@@ -33,22 +34,22 @@ func CompareInLine(a, b *Task) int {
 	return 1
 }
 
-// Position returns the index that a task has or would get in the line.
+// Position returns the index that a task has or would get in the namespace queue.
 func (n *Namespace) Position(t *Task) int {
 	at := len(n.Tasks)
-	if at > 0 && CompareInLine(t, n.Tasks[at-1]) <= 0 {
-		at, _ = slices.BinarySearchFunc(n.Tasks, t, CompareInLine)
+	if at > 0 && CompareInNamespaceQueue(t, n.Tasks[at-1]) <= 0 {
+		at, _ = slices.BinarySearchFunc(n.Tasks, t, CompareInNamespaceQueue)
 	}
 	return at
 }
 
-// Has reports whether a task stands in the line.
+// Has reports whether a task stands in the namespace queue.
 func (n *Namespace) Has(t *Task) bool {
 	at := n.Position(t)
 	return at < len(n.Tasks) && n.Tasks[at] == t
 }
 
-// Insert adds a task to the line, and returns its index.
+// Insert adds a task to the namespace queue, and returns its index.
 func (n *Namespace) Insert(t *Task) int {
 	at := n.Position(t)
 	n.Tasks = slices.Insert(n.Tasks, at, t)
@@ -56,7 +57,7 @@ func (n *Namespace) Insert(t *Task) int {
 	return at
 }
 
-// Remove removes a task from the line, if it is there.
+// Remove removes a task from the namespace queue, if it is there.
 func (n *Namespace) Remove(t *Task) {
 	if i := slices.Index(n.Tasks, t); i >= 0 {
 		copy(n.Tasks[1:], n.Tasks[:i]) // most tasks leave near the front
@@ -66,7 +67,7 @@ func (n *Namespace) Remove(t *Task) {
 	}
 }
 
-// PlaceNames returns the namespaces in whose lines a transaction stands.
+// PlaceNames returns the namespaces in whose queues a transaction stands.
 func (t *Task) PlaceNames() (names []string) {
 	if t.Namespace != "" {
 		names = append(names, t.Namespace)
@@ -79,7 +80,8 @@ func (t *Task) PlaceNames() (names []string) {
 	return names
 }
 
-// QueuedIn returns the namespaces in whose lines a transaction stands now. It is empty for other tasks.
+// QueuedIn returns the namespaces in whose queues a transaction stands now. It is empty for other
+// tasks.
 func (t *Task) QueuedIn() (names []string) {
 	for _, n := range t.Places {
 		names = append(names, n.Name)
@@ -87,12 +89,13 @@ func (t *Task) QueuedIn() (names []string) {
 	return names
 }
 
-// wantsPlace reports whether a transaction stands in the line of an import while it is neither stranded nor aside.
+// wantsPlace reports whether a transaction stands in the queue of an import while it is neither
+// stranded nor aside.
 func (t *Task) wantsPlace(im Import) bool {
 	return (im.Written || t.Options.Sharing.Conflicts >= MaxConflicts) && !im.Absent
 }
 
-// BehindIn returns a namespace in whose line a transaction is not first, or nil.
+// BehindIn returns a namespace in whose queue a transaction is not first, or nil.
 func (t *Task) BehindIn() *Namespace {
 	for _, n := range t.Places {
 		if n.Tasks[0] != t {
@@ -226,9 +229,10 @@ func (t *Task) RecordNeededTime(w *Worker, p *placement.Placement, at Moment) {
 		o.Needed, o.CutShort.Insists = 0, false
 	} else {
 		o.Needed = max(o.Needed, secondsAbove(at.Now-t.Began()))
-		// A task in a line would hold up the others, and one with a high loss limit is meant to outlast its workers.
-		inLine := t.Home() != "" || t.IsTransaction()
-		o.CutShort.Insists = w.IsAllocation() && !inLine && !t.ToleratesLosses()
+		// A task in a namespace queue would hold up the others, and one with a high loss limit is
+		// meant to outlast its workers.
+		inNamespaceQueue := t.Home() != "" || t.IsTransaction()
+		o.CutShort.Insists = w.IsAllocation() && !inNamespaceQueue && !t.ToleratesLosses()
 	}
 	t.UpdateRequirement(p)
 }

@@ -239,15 +239,16 @@ func (t *Task) ShareIn(side placement.Side) placement.Share {
 	return share
 }
 
-// CountAwaited adds by to the awaited calls of the line, if the task is such a call.
+// CountAwaited adds by to the awaited calls of the namespace queue, if the task is such a call.
 func (n *Namespace) CountAwaited(t *Task, by int32) {
 	if t.Placing.Side() == placement.Awaited && t.Namespace == n.Name {
 		n.awaited += by
 	}
 }
 
-// ToPull returns the first task of the line if an awaited call stands behind it, and otherwise nil.
-// The task of a job takes turns for its owner, and a transaction belongs to several lines.
+// ToPull returns the first task of the namespace queue if an awaited call stands behind it, and
+// otherwise nil. The task of a job takes turns for its owner, and a transaction belongs to several
+// namespace queues.
 func (n *Namespace) ToPull() *Task {
 	if n.awaited == 0 {
 		return nil

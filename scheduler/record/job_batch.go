@@ -100,7 +100,7 @@ func readYield(r *wire.Reader) *Yield {
 // KeptPlace is the place of a live task that does not wait with its own Order.
 type KeptPlace struct {
 	Order    uint64 // of the undivided task
-	Position uint64 // of the part's first input in its job; 0 in a fold, whose line has the order
+	Position uint64 // of the part's first input in its job; 0 in a fold, whose namespace queue has the order
 }
 
 func (p *KeptPlace) append(b []byte) []byte {

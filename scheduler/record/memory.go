@@ -19,8 +19,8 @@ func (c *SetMemory) AppendTo(b []byte) []byte {
 	return wire.AppendString(wire.AppendUint(append(b, cmdSetMemory), c.Bytes), c.Node)
 }
 
-// MustKeepOrder reports whether a task cannot wait for memory, because later tasks would overtake it: a transaction leaves its
-// lines during a backoff.
+// MustKeepOrder reports whether a task cannot wait for memory, because later tasks would overtake
+// it: a transaction leaves its namespace queues during a backoff.
 func (t *Task) MustKeepOrder() bool {
 	if !t.IsTransaction() {
 		return false
@@ -98,7 +98,7 @@ func (o *TaskOptions) Footprint() int {
 		n += partMemory
 	}
 	for _, im := range o.Imports() {
-		n += 2*ElementMemory + 2*TextMemory(im.Name) // also in a line, and in the class
+		n += 2*ElementMemory + 2*TextMemory(im.Name) // also in a namespace queue, and in the class
 	}
 	if o.Requires != nil {
 		n += partMemory

@@ -23,13 +23,13 @@ type Namespace struct {
 	Created      int64  // unix nanoseconds, also Changed
 	Changed      int64
 
-	Tasks   []*Task // the line, see scheduler/assign.go
+	Tasks   []*Task // the namespace queue, see scheduler/assign.go
 	Running int     // tasks that run on the home worker, which excludes transactions
 	Delayed int32   // tasks that wait for their time or for other tasks; they are not in tasks
-	awaited int32   // calls in the line for which a client waits, see scheduler/deployment_calls.go
+	awaited int32   // calls in the namespace queue for which a client waits, see scheduler/deployment_calls.go
 
 	CountedOn    *HomeWorkerKey // its key in Store.LargeOn, or nil
-	CountedTasks int32          // length of the line in Store.Usage
+	CountedTasks int32          // length of the namespace queue in Store.Usage
 	Dirty        bool
 	Gone         bool
 	HasUndoLog   bool // see namespaces/step_undo.go

@@ -88,8 +88,8 @@ func (t *Task) DescribeBackoff() string {
 	return "its next attempt, after a failure"
 }
 
-// DescribePause returns the end of the reason why a task waits in the line, if the next task to
-// start is another one whose queue is paused. Otherwise it returns "".
+// DescribePause returns the end of the reason why a task waits in the namespace queue, if the next
+// task to start is another one whose queue is paused. Otherwise it returns "".
 func (n *Namespace) DescribePause(t *Task, p *placement.Placement) string {
 	for _, next := range n.Tasks[n.Running:] {
 		switch {

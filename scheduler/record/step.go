@@ -69,7 +69,7 @@ type StepLink struct {
 	Superstep uint64 // 0 for a part, and one more than its sender's for a message
 	Sender    uint64 // position of the group's last namespace on its way; the own position of a part
 	Sent      uint64 // Counters.Order when it joined the step; unlike the task's Order, it never changes
-	Rank      uint64 // its first Order in a line, which follows the order of its superstep; 0 for a part
+	Rank      uint64 // its first Order in a namespace queue, which follows the order of its superstep; 0 for a part
 	Parent    uint64 // the rank of the task that has sent it
 	Phase     linkPhase
 	InLoop    bool
@@ -81,7 +81,7 @@ type StepLink struct {
 	Void      bool // the task has stored a working copy, or its store interval was dropped; it ends without a record
 }
 
-// linkPhase is the progress of a live task on its way into a line.
+// linkPhase is the progress of a live task on its way into a namespace queue.
 type linkPhase byte
 
 const (

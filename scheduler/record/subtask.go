@@ -34,9 +34,9 @@ func SubmitLimit(level uint64) int {
 const SpawnedVersion = 4
 
 // DerivedFrom reports whether id is a valid ID for a task without a chosen name that parent
-// submits. Such an ID begins with the ID of the first task in the line of parents. A '/' and up
-// to MaxDerived bytes of names follow, with '/' between them. Clients cannot create such an ID,
-// and it is never the ID of a fold task.
+// submits. Such an ID begins with the ID of the first task in the namespace queue of parents. A '/'
+// and up to MaxDerived bytes of names follow, with '/' between them. Clients cannot create such an
+// ID, and it is never the ID of a fold task.
 func DerivedFrom(parent *Task, id string) bool {
 	if parent == nil {
 		return false
@@ -228,7 +228,7 @@ type Sending struct {
 	Requires    *Requirements // as the sender has stated them, without those of a loop or a resumption
 	Stays       bool          // an undo of the step does not take back all changes of the sender
 	OfLoop      bool          // a loop decides its order
-	InSuperstep bool          // with OfLoop: it has not been in a line yet
+	InSuperstep bool          // with OfLoop: it has not been in a namespace queue yet
 	Place       uint64        // among the deferred tasks, on the scale of Counters.Order; 0 if it is none
 }
 

@@ -53,31 +53,32 @@ import (
 //	its step                 Step.Held                     admit
 //	its start time, backoff  State.delayed                       startDelayed
 //	buffered messages        State.deferredTasks                 releaseDeferredTask
-//	its turn                 the lines of its namespaces         enqueueNamespace, enqueueIfFirst
+//	its turn                 the queues of its namespaces        enqueueNamespace, enqueueIfFirst
 //	a worker and the limits  the placement, as a candidate       assignCandidates
 //
-// A task without namespaces has no line. A task that needs no worker never becomes a candidate: at its
-// turn, carryOut executes it. During a backoff, a task keeps its place in its line unless it is a
-// transaction. Two further waits take a task out of its lines: a blocked task waits for a change of a
-// namespace (scheduler/transaction_wait.go), and a stranded transaction for a worker that could run it
-// (scheduler/transaction_wait.go). A transaction that a limit holds back is a candidate without the places that it has
-// reserved (scheduler/transaction_wait.go).
+// A task without namespaces has no namespace queue. A task that needs no worker never becomes a
+// candidate: at its turn, carryOut executes it. During a backoff, a task keeps its place in its
+// namespace queue unless it is a transaction. Two further waits take a task out of its namespace
+// queues: a blocked task waits for a change of a namespace (scheduler/transaction_wait.go), and a
+// stranded transaction for a worker that could run it (scheduler/transaction_wait.go). A
+// transaction that a limit holds back is a candidate without the places that it has reserved
+// (scheduler/transaction_wait.go).
 //
 // # Transitions
 //
 //	createTask  makes a task of a submission. Like folds, parts and replacements, it enters through addTask.
 //	makeLive    makes a new or retried task Queued behind all others, and begins its first wait.
-//	enqueue     puts a task into its lines, or makes it a candidate if it has none. dequeue ends any wait.
+//	enqueue     puts a task into its namespace queues, or makes it a candidate if it has none. dequeue ends any wait.
 //	assign      makes a task Running, as a new attempt on a worker. unassign frees that worker.
 //	requeue     makes a running task Queued again, with its old Order. The caller begins its next wait.
 //	resume      makes a task Running again with a lost attempt, whose worker has returned (scheduler/worker_loss.go).
 //	finish      makes a live task final, stores it, and tells its job and the tasks that wait for it.
 //
-// An attempt that does not finish its task counts against it in only two cases. A failure uses one of the
-// task's Retries, and the loss of a worker that had begun the attempt can use one of MaxLosses. An attempt
-// that is returned, revoked, snoozed, divided or ended by a fault of its worker (scheduler/task_fault.go) costs nothing. Neither
-// does a rerun, which makes its task Queued without requeue because the task changes its lines
-// (scheduler/transaction_wait.go).
+// An attempt that does not finish its task counts against it in only two cases. A failure uses one
+// of the task's Retries, and the loss of a worker that had begun the attempt can use one of
+// MaxLosses. An attempt that is returned, revoked, snoozed, divided or ended by a fault of its
+// worker (scheduler/task_fault.go) costs nothing. Neither does a rerun, which makes its task Queued
+// without requeue because the task changes its namespace queues (scheduler/transaction_wait.go).
 //
 // # Invariants
 //
@@ -91,9 +92,10 @@ import (
 //     current one, but only one of them is left when a report takes effect (scheduler/speculation.go).
 //  3. The changes, submissions and files of an attempt take effect in the command that makes its task
 //     Succeeded, or never. complete checks all of them before it applies the first.
-//  4. A line has the running tasks first, and then the others by Order (scheduler/assign.go). No task changes a
-//     namespace while another one is first in its line. A running task builds on the changes of those
-//     before it, so revoking a task also revokes those behind it.
+//  4. A namespace queue has the running tasks first, and then the others by Order
+//     (scheduler/assign.go). No task changes a namespace while another one is first in its
+//     namespace queue. A running task builds on the changes of those before it, so revoking a task
+//     also revokes those behind it.
 //  5. No candidate is left that could start, unless the disks are full. The end of a task can
 //     release any number of others, so finish only records that work. assignReady does it in a
 //     loop, at the end of Step and Advance. Beyond a work budget, later entries continue, and the
@@ -190,7 +192,7 @@ type Task struct {
 	Ready      int64          // log time at which it began to wait, or 0; only for WaitingSince
 	InputsDone uint64         // inputs that have a result according to the last report
 	Placing    placement.Task // has not joined if the task needs no worker
-	Places     []*Namespace   // namespaces in whose lines a transaction stands
+	Places     []*Namespace   // namespaces in whose queues a transaction stands
 
 	// The small fields are together, so that a task takes less memory.
 	WorkerIndex   int32         // index in the tasks of its worker
@@ -204,7 +206,7 @@ type Task struct {
 	Dirty         bool          // the record is not up to date
 	Stored        bool          // the task has a record q/<task>
 	Awaiting      bool          // waits for other tasks, so it is in no queue
-	Stranded      bool          // the transaction has left its lines for lack of a worker, see scheduler/transaction_wait.go
+	Stranded      bool          // the transaction has left its namespace queues for lack of a worker, see scheduler/transaction_wait.go
 }
 
 // Limits of a task. Step refuses more.

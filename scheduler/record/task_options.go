@@ -140,7 +140,7 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Sharing != nil {
 		w.put(optSharing, o.Sharing.append(w.scratch[:0]))
 	}
-	if o.Standing != InLines {
+	if o.Standing != InNamespaceQueues {
 		w.put(optStanding, append(w.scratch[:0], byte(o.Standing)))
 	}
 	if o.Trace != "" {

@@ -20,7 +20,7 @@ const (
 type Import struct {
 	Name    string
 	Written bool
-	Absent  bool // the namespace had no line when the task took its places
+	Absent  bool // the namespace had no namespace queue when the task took its places
 }
 
 // Sharing describes how a task shares state with others. A submission sets only Imports.
@@ -126,7 +126,8 @@ func (t *Task) Uses(name string) bool {
 	return found || name == t.Namespace
 }
 
-// AddImports adds the namespaces of an attempt to the imports of a task that is in no line.
+// AddImports adds the namespaces of an attempt to the imports of a task that is in no namespace
+// queue.
 func (t *Task) AddImports(a *Access) {
 	add := func(name string, written bool) {
 		switch i, found := t.FindImport(name); {
@@ -274,14 +275,14 @@ func (t *Task) InAdvance() bool {
 // Predecessor returns the transaction before a running one in its series, or nil.
 func (t *Task) Predecessor() *Task {
 	series := t.Series()
-	if i, _ := slices.BinarySearchFunc(series, t, CompareInLine); i > 0 {
+	if i, _ := slices.BinarySearchFunc(series, t, CompareInNamespaceQueue); i > 0 {
 		return series[i-1]
 	}
 	return nil
 }
 
-// Series returns the series of a running transaction. It is empty for tasks without places. A change of the lines
-// makes it invalid.
+// Series returns the series of a running transaction. It is empty for tasks without places. A
+// change of the namespace queues makes it invalid.
 func (t *Task) Series() []*Task {
 	if len(t.Places) == 0 || t.State != Running {
 		return nil

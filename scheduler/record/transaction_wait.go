@@ -96,8 +96,9 @@ func (t *Task) GuardIn(name string) uint64 {
 // IsMessage reports whether another task has submitted the task to a namespace.
 func (t *Task) IsMessage() bool { return t.Parent != "" && t.Namespace != "" }
 
-// PassesWoken reports whether a line has an older task that has waited for a channel. After MaxConflicts,
-// only a task counts that a namespace of t has woken, because a busy import could wake it during each attempt.
+// PassesWoken reports whether a namespace queue has an older task that has waited for a channel.
+// After MaxConflicts, only a task counts that a namespace of t has woken, because a busy import
+// could wake it during each attempt.
 func (t *Task) PassesWoken(n *Namespace) bool {
 	patient := t.Options == nil || t.Options.Sharing == nil || t.Options.Sharing.Conflicts < MaxConflicts
 	for _, o := range n.Tasks[n.Running:] {
@@ -111,22 +112,23 @@ func (t *Task) PassesWoken(n *Namespace) bool {
 	return false
 }
 
-// Standing is the relation of a queued transaction to its lines and its limits. A running one keeps its last standing.
+// Standing is the relation of a queued transaction to its namespace queues and its limits. A
+// running one keeps its last standing.
 type Standing uint8
 
 const (
-	InLines    Standing = iota // it has all its places and no claim
-	Aside                      // it has no reserved place
-	Claiming                   // it has all its places and a claim
-	Returned                   // like claiming, for a handler that has stood aside
-	Unpassable                 // it has returned, and is first in all its lines now
+	InNamespaceQueues Standing = iota // it has all its places and no claim
+	Aside                             // it has no reserved place
+	Claiming                          // it has all its places and a claim
+	Returned                          // like claiming, for a handler that has stood aside
+	Unpassable                        // it has returned, and is first in all its namespace queues now
 )
 
 func (x Standing) Claims() bool { return x >= Claiming }
 
 func (t *Task) Standing() Standing {
 	if t.Options == nil {
-		return InLines
+		return InNamespaceQueues
 	}
 	return t.Options.Standing
 }
@@ -138,17 +140,19 @@ func (t *Task) IsHandler() bool { return t.Options.WorkKind().Name == kinds.Hand
 
 // NeedsClaim reports whether a queued transaction has limits and reserved places, but no claim.
 func (t *Task) NeedsClaim(level uint64) bool {
-	if level < since.HeldTransactions || !t.Placing.Joined() || !t.Placing.Limited() || t.Standing() != InLines {
+	if level < since.HeldTransactions || !t.Placing.Joined() || !t.Placing.Limited() || t.Standing() != InNamespaceQueues {
 		return false
 	}
 	return slices.ContainsFunc(t.Options.Imports(), func(im Import) bool { return t.wantsPlace(im) && !t.isOrderedIn(im) })
 }
 
-// MayClaim reports whether a transaction that is not first in its lines can take a claim.
+// MayClaim reports whether a transaction that is not first in its namespace queues can take a
+// claim.
 //
-// One claim is enough for a limit of concurrency, because each attempt that ends leaves its place to the next one in
-// the line. More claims would only stop the rest of the queue. A rate gets nothing back, so without further claims all
-// waiting tasks would return and step aside again for each start.
+// One claim is enough for a limit of concurrency, because each attempt that ends leaves its place
+// to the next one in the namespace queue. More claims would only stop the rest of the queue. A rate
+// gets nothing back, so without further claims all waiting tasks would return and step aside again
+// for each start.
 func (t *Task) MayClaim() bool {
 	rated := t.Placing.HasRate()
 	for _, n := range t.Places {
@@ -164,7 +168,7 @@ func (t *Task) MayClaim() bool {
 	return true
 }
 
-// Strands reports whether the transaction must stay out of its lines.
+// Strands reports whether the transaction must stay out of its namespace queues.
 func (t *Task) Strands(level uint64) bool {
 	return level >= since.StrandedTransactions && t.State == Queued && t.Placing.Joined() && !t.Placing.Served() && len(t.PlaceNames()) > 0
 }

@@ -79,9 +79,11 @@ const (
 	Conditions = 3
 	// Reservations is the level from which clients can reserve namespaces.
 	Reservations = 3
-	// StrandedTransactions is the level from which a transaction without a worker leaves its lines.
+	// StrandedTransactions is the level from which a transaction without a worker leaves its
+	// namespace queues.
 	StrandedTransactions = 3
-	// TransactionSeries is the level from which a worker gets transactions of one line in advance, see scheduler/transaction.go.
+	// TransactionSeries is the level from which a worker gets transactions of one namespace queue
+	// in advance, see scheduler/transaction.go.
 	TransactionSeries = 3
 	// ExactPlacement is the level from which a replica that has just loaded its state places every task like
 	// the others, see placement.Placement.SetExact.

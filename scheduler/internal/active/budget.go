@@ -58,7 +58,7 @@ type PendingChanges struct {
 	Changed   EventQueue     // namespaces whose blocked tasks are not awake
 	Cancelled EventQueue     // patterns of namespaces whose calls must end
 	Followed  EventQueue     // namespaces whose first deferred task has its turn
-	Turns     []*record.Task // see takesTurn; they follow from the lines
+	Turns     []*record.Task // see takesTurn; they follow from the namespace queues
 }
 
 const PendingKey = "L"

@@ -94,8 +94,9 @@ func (l TaskTable) FailedMessages(prefix string, limit int, isOutdated func(*rec
 	return list
 }
 
-// MessageList has the live calls of methods that other tasks have submitted, by their namespaces. Unlike a line, it includes
-// the timers. The order within a namespace differs between replicas, so a rule must sort them.
+// MessageList has the live calls of methods that other tasks have submitted, by their namespaces.
+// Unlike a namespace queue, it includes the timers. The order within a namespace differs between
+// replicas, so a rule must sort them.
 type MessageList map[string][]*record.Task
 
 func (l MessageList) Add(t *record.Task) {

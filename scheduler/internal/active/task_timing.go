@@ -57,7 +57,8 @@ func (d *DelayedTasks) First() *record.Task {
 	return d.ByTime[0].Task
 }
 
-// TimersIn returns the tasks that will join the line of a namespace at their time, in any order. It can also return earlier such tasks.
+// TimersIn returns the tasks that will join the queue of a namespace at their time, in any order.
+// It can also return earlier such tasks.
 func (d *DelayedTasks) TimersIn(name string) []*record.Task {
 	if d.ByLine == nil {
 		d.ByLine = map[string][]*record.Task{}

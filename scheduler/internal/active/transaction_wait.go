@@ -56,7 +56,7 @@ func (b *BlockedTasks) Add(t *record.Task) {
 		t.Placing.CountDeferred(1)
 	}
 	for _, name := range t.Namespaces() {
-		i, _ := slices.BinarySearchFunc(b.ByNamespace[name], t, record.CompareInLine)
+		i, _ := slices.BinarySearchFunc(b.ByNamespace[name], t, record.CompareInNamespaceQueue)
 		b.setList(name, slices.Insert(b.ByNamespace[name], i, t))
 	}
 }
@@ -68,7 +68,7 @@ func (b *BlockedTasks) Remove(t *record.Task) {
 	}
 	for _, name := range t.Namespaces() {
 		list := b.ByNamespace[name]
-		if i, found := slices.BinarySearchFunc(list, t, record.CompareInLine); found {
+		if i, found := slices.BinarySearchFunc(list, t, record.CompareInNamespaceQueue); found {
 			b.setList(name, slices.Delete(list, i, i+1))
 		}
 	}
@@ -105,7 +105,8 @@ func (b *BlockedTasks) Take(name string, selects func(*record.Task) bool) (taken
 	return taken
 }
 
-// SetCondition stores the condition of a task that is in no line and is about to be blocked.
+// SetCondition stores the condition of a task that is in no namespace queue and is about to be
+// blocked.
 func (b *BlockedTasks) SetCondition(t *record.Task, c record.Condition, level uint64) {
 	if level < since.Conditions {
 		return

@@ -167,7 +167,7 @@ func (d *WorkingCopyHomes) TakeBound(level uint64) []*record.Task {
 	return slices.Compact(list)
 }
 
-// firstTasks returns the first task in the line of each member of an open store interval.
+// firstTasks returns the first task in the queue of each member of an open store interval.
 func (d *WorkingCopyHomes) firstTasks() (list []*record.Task) {
 	for _, x := range d.Steps.Loops {
 		for position := range x.StoreInterval.WorkingCopies {

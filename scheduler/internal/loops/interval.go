@@ -17,7 +17,8 @@ import (
 )
 
 // StoreIntervalOf returns the loop of a live task if that task runs on a working copy. Only members
-// run tasks in a store interval, because the loop stores before any other message enters a line.
+// run tasks in a store interval, because the loop stores before any other message enters a
+// namespace queue.
 func (l *Store) StoreIntervalOf(t *record.Task) *Step {
 	if x := l.Of(t); x != nil && x.StoreInterval.IsOpen() {
 		return x
@@ -503,12 +504,13 @@ func (x *Step) DependsOnCall(subtasks []*record.Submit) bool {
 }
 
 // The committed items of a member are outdated while it has a working copy. So any other task for
-// that member, such as a cell, a set or a timer, waits outside the line as a deferred task, and the
-// loop's tasks pass it. The store interval then ends with its round, and the rounds are ordinary
-// while a member has such a task.
+// that member, such as a cell, a set or a timer, waits outside the namespace queue as a deferred
+// task, and the loop's tasks pass it. The store interval then ends with its round, and the rounds
+// are ordinary while a member has such a task.
 //
-// Below the level RequestedStores, a few tasks enter a line in other ways, for example folds.
-// joinLine then gives up the store interval, so a forgotten way costs time but changes no result.
+// Below the level RequestedStores, a few tasks enter a namespace queue in other ways, for example
+// folds. joinNamespaceQueue then gives up the store interval, so a forgotten way costs time but
+// changes no result.
 
 // AddMembers lists the group of a loop whose store interval is open.
 func (l *Store) AddMembers(x *Step) {
@@ -526,8 +528,8 @@ func (l *Store) HasOtherWork(x *Step, name string, lines *namespaces.Store, f *D
 	return lines.Head(name) != nil || (hasWaiting && !x.postponesSteering())
 }
 
-// StoreIntervalBefore returns another loop whose open store interval keeps a task out of its lines,
-// or nil.
+// StoreIntervalBefore returns another loop whose open store interval keeps a task out of its
+// namespace queues, or nil.
 func (l *Store) StoreIntervalBefore(t *record.Task) *Step {
 	if len(l.Members) == 0 {
 		return nil

@@ -504,8 +504,9 @@ func (f *SlotReservations) SkipCrowd(t *record.Task) {
 	}
 }
 
-// lenderOf returns the loop whose kept slots a task can use. A loop lends them to a task that is ahead of it
-// in a line, and to the work for which it pauses. n is the task's namespace, or nil.
+// lenderOf returns the loop whose kept slots a task can use. A loop lends them to a task that is
+// ahead of it in a namespace queue, and to the work for which it pauses. n is the task's namespace,
+// or nil.
 func (l *Store) lenderOf(t *record.Task, n *record.Namespace) placement.Loop {
 	if x := l.loopAround(t); x != nil && x.IsPausing() {
 		return x.AsTenant()

@@ -175,7 +175,7 @@ func (l *Store) loopAround(t *record.Task) (loop *Step) {
 	return loop
 }
 
-// RoundBefore returns the loop whose round keeps a task out of its lines, or nil.
+// RoundBefore returns the loop whose round keeps a task out of its namespace queues, or nil.
 func (l *Store) RoundBefore(t *record.Task) *Step {
 	x := l.loopAround(t)
 	switch {
@@ -192,9 +192,9 @@ func (l *Store) RoundBefore(t *record.Task) *Step {
 // awaitsParts reports whether the client of a plain step is still submitting its parts.
 func (x *Step) awaitsParts() bool { return x.expected > 0 && !x.Sealed }
 
-// mayPass reports whether a task can enter its line ahead of an earlier deferred task. The deferred
-// tasks at the gate of a loop wait for its round or its pause, so the tasks of that round or pause
-// pass them. Only the messages of one sender always keep their order.
+// mayPass reports whether a task can enter its namespace queue ahead of an earlier deferred task.
+// The deferred tasks at the gate of a loop wait for its round or its pause, so the tasks of that
+// round or pause pass them. Only the messages of one sender always keep their order.
 func (l *Store) mayPass(t, earlier *record.Task) bool {
 	x := l.RoundBefore(earlier)
 	if x == nil || (x != l.Of(t) && x != l.loopAround(t)) {
@@ -325,8 +325,8 @@ func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 	return true, awaitsOutside
 }
 
-// findLine reports whether the line of some member has a selected task. Each event of a loop can ask, so the
-// search begins where the last one has succeeded.
+// findLine reports whether the queue of some member has a selected task. Each event of a loop can
+// ask, so the search begins where the last one has succeeded.
 func (g *GroupGate) findLine(x *Step, selects func(*record.Task) bool) bool {
 	for i := range x.Group {
 		position := (x.Steering.busyAt + i) % len(x.Group)
@@ -360,7 +360,7 @@ func (l *Store) ReplacementAllowed(c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// A pause lasts as long as its work is in the lines of the members, because the next parts would
+// A pause lasts as long as its work is in the queues of the members, because the next parts would
 // wait there anyway. For anything else it waits only SteerGracePeriod after the last event: for the
 // messages of a step that have left the group or wait in farm.Wait, and for a set that the leader
 // must plan again.
@@ -562,7 +562,7 @@ func (g *GroupGate) survey(x *Step, now int64) (w waitingWork) {
 // abandon prepares the cancellation of a part whose step will never reach all members of a loop. The
 // same command runs the part again.
 func (l *Store) abandon(t *record.Task, loop *Step) {
-	if t.Cancelling { // a transaction waits for several lines
+	if t.Cancelling { // a transaction waits for several namespace queues
 		return
 	}
 	l.Of(t).Interrupted, t.Cancelling = true, true

@@ -30,7 +30,7 @@ func (m HeldMessage) Position() *heap.Position { return &m.Task.Link().HeldIndex
 // KeepOrderOfSending puts a new message of a loop behind the earlier ones of its superstep on its
 // route. Its place would be ahead of them only if their senders have passed its own, which has
 // waited in farm.Wait, or if they are the replies to requests that have expired while its sender
-// was ahead of them in the line. Below the level OrderedMessages, the routes are empty.
+// was ahead of them in the namespace queue. Below the level OrderedMessages, the routes are empty.
 func (f *DeferredTasks) KeepOrderOfSending(t *record.Task, steps *Store) {
 	k := t.Link()
 	for _, earlier := range slices.Backward(f.OfLoops[t.Route()]) {
@@ -126,19 +126,20 @@ func (l *Store) WakeBuffering(now int64) {
 	}
 }
 
-// PartReleases reports whether a message of a plain step can enter the line of a namespace of the
+// PartReleases reports whether a message of a plain step can enter the queue of a namespace of the
 // group.
 func (x *Step) PartReleases(position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
 	part := x.LivePart(position, tasks, level)
 	if part.Link() == nil || part.IsOfOtherStep(x.ID) {
 		return x.Sealed || x.Members[position]&partExpected == 0
 	}
-	n := namespaces.Get(part.Home()) // nil for a transaction, which can leave its lines
+	n := namespaces.Get(part.Home()) // nil for a transaction, which can leave its namespace queues
 	return part.Blocked() || (n != nil && n.Has(part))
 }
 
 // GateIsOpen is PartReleases, but the messages of a named step also wait for the end of a part that
-// is in the line. That part can still fail, and the messages behind it would then run without it.
+// is in the namespace queue. That part can still fail, and the messages behind it would then run
+// without it.
 func (l *Store) GateIsOpen(x *Step, position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
 	if !x.PartReleases(position, tasks, namespaces, level) {
 		return false
@@ -203,19 +204,19 @@ func (l *Store) DescribeBuffered(t *record.Task) string {
 	}
 }
 
-// A step buffers messages outside all lines (scheduler/step_order.go), so later tasks could pass
-// them. From the level OrderedMessages on, such a task is deferred: it also waits outside the
-// lines, until the messages that it must not pass have entered theirs.
+// A step buffers messages outside all namespace queues (scheduler/step_order.go), so later tasks
+// could pass them. From the level OrderedMessages on, such a task is deferred: it also waits
+// outside the namespace queues, until the messages that it must not pass have entered theirs.
 //
 // Suppose that a sends the price 100 to b, and the step buffers it until b's part has come. Then a
 // sends 200, in another step or in none. That message follows, or b would end with the older price.
 // A client then submits a cell that reads the price. It follows too, because without the buffering
-// it would have run behind both messages. So a task that would enter a line follows:
+// it would have run behind both messages. So a task that would enter a namespace queue follows:
 //
 //   - an earlier buffered message on its route, that is, with the same sender and receiver;
 //   - an earlier buffered message that is due: only the next portion, or the end of the receiver's
-//     part, keeps it out of that line;
-//   - an earlier deferred task for that line.
+//     part, keeps it out of that namespace queue;
+//   - an earlier deferred task for that namespace queue.
 //
 // A part takes the place of the first message that waits for it. So it is ahead of all deferred
 // tasks of that message, and no cycle can form.
@@ -234,7 +235,7 @@ type DeferredTasks struct {
 	OfSteps routeList // the buffered messages of plain steps
 	OfLoops routeList // the messages with Sending.InSuperstep, and the deferred tasks that wait aside for them
 
-	Changed []string // lines whose first deferred task may have its turn; empty between commands
+	Changed []string // namespace queues whose first deferred task may have its turn; empty between commands
 }
 
 func NewDeferredTasks() DeferredTasks {
@@ -301,7 +302,8 @@ func (f *DeferredTasks) ReceiversAside() map[string]bool {
 	return names
 }
 
-// MarkChanged lets the first deferred task for a line ask for its turn before the command ends.
+// MarkChanged lets the first deferred task for a namespace queue ask for its turn before the
+// command ends.
 func (f *DeferredTasks) MarkChanged(name string) {
 	if len(f.ByLine[name]) > 0 {
 		f.Changed = append(f.Changed, name)
@@ -344,7 +346,8 @@ func (f *DeferredTasks) LeaveRoute(t *record.Task) {
 	}
 }
 
-// HasEarlierIn reports whether a task with the given place must follow a deferred task for a line.
+// HasEarlierIn reports whether a task with the given place must follow a deferred task for a
+// namespace queue.
 func (f *DeferredTasks) HasEarlierIn(name string, t *record.Task, place uint64, steps *Store) bool {
 	for _, earlier := range f.ByLine[name] {
 		if earlier.Sending().Place >= place {

@@ -165,8 +165,8 @@ func (d *Store) Footprint() uint64 {
 // Only apply and clear change items. They keep the sizes in the Namespace, the undo records and the
 // references to chunks in step with them. Neither can fail, so a command checks all its changes first.
 //
-// A Namespace also has the line of its tasks and its home worker. Those belong to the life of a
-// task (see TaskState), which decides when a change has its turn.
+// A Namespace also has the namespace queue of its tasks and its home worker. Those belong to the
+// life of a task (see TaskState), which decides when a change has its turn.
 //
 // There can be a million namespaces, and the log waits for each command and query. So only Load may
 // visit all of them, the loss of a worker below the level LastingHomeWorkers, and the raise to the
@@ -232,7 +232,7 @@ func (d *Store) Remove(n *record.Namespace) {
 	d.Rec.Delete("n/" + n.Name)
 }
 
-// Head returns the first task in the line of a namespace, or nil.
+// Head returns the first task in the queue of a namespace, or nil.
 func (d *Store) Head(ns string) *record.Task {
 	if n := d.ByName[ns]; n != nil && len(n.Tasks) > 0 {
 		return n.Tasks[0]
@@ -589,23 +589,24 @@ func (u *namespaceUsage) countSize(n *record.Namespace, before record.NamespaceS
 	u.WholeBytes.Move(n.Name, before.WholeBytes, now.WholeBytes)
 }
 
-// CountLine records the length of a line that may have changed.
+// CountLine records the length of a namespace queue that may have changed.
 func (d *Store) CountLine(n *record.Namespace) {
 	d.Usage.Tasks.Move(n.Name, uint64(n.CountedTasks), uint64(len(n.Tasks)))
 	n.CountedTasks = int32(len(n.Tasks))
 	if len(n.Tasks) == 0 {
-		n.Tasks = nil // an idle namespace must not keep the array of its longest line
+		n.Tasks = nil // an idle namespace must not keep the array of its longest namespace queue
 	}
 }
 
-// CountLines records the lines that Load has filled.
+// CountLines records the namespace queues that Load has filled.
 func (d *Store) CountLines() {
 	for _, n := range d.ByName { // only maxima
 		d.CountLine(n)
 	}
 }
 
-// FollowsPostponed reports whether a running task is in a line whose first report must come again.
+// FollowsPostponed reports whether a running task is in a namespace queue whose first report must
+// come again.
 func (d *Store) FollowsPostponed(t *record.Task) bool {
 	n := t.BehindIn()
 	if t.Home() != "" {
@@ -668,7 +669,7 @@ func (d *Store) RetryCreatesNamespace(t *record.Task) bool {
 }
 
 // Conflict returns a namespace that keeps a task from committing, or "". A task can write to a
-// namespace without a place in its line if the line is empty.
+// namespace without a place in its namespace queue if the namespace queue is empty.
 func (d *Store) Conflict(t *record.Task, a *record.Access) string {
 	for i := range a.Writes {
 		w := &a.Writes[i]

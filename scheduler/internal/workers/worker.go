@@ -115,8 +115,8 @@ func (h *Health) Avoided(t *record.Task) []placement.Avoid {
 
 // rules returns the rules of a task for a hold, the most important first.
 //
-// A transaction without a worker would lose its place in its lines. So it does not wait for a silent worker, and with
-// a duration it avoids none, because the others may end too soon.
+// A transaction without a worker would lose its place in its namespace queues. So it does not wait
+// for a silent worker, and with a duration it avoids none, because the others may end too soon.
 func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoid) {
 	nothingToAvoid := hold == record.NotHeld && len(h.QuarantinedWorks) == 0
 	if nothingToAvoid || (t.IsTransaction() && t.Requirements().ForPlacement().Duration > 0) {
